@@ -17,7 +17,7 @@ from dispatcher.log.connecting import Connector
 from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import list_market_ids, open_pool
 from dispatcher.market import Market, queries
-from gig.v1 import access_service_pb2 as access_pb
+from gig.v1 import pb
 from services.backups.schedule import BackupSchedule
 from services.calls.bus import MemoryBus
 from services.calls.call import Call
@@ -293,17 +293,17 @@ async def _invite_first_operator(settings: Settings, supervisor: MarketSuperviso
 
     # Revoke earlier invitations, because their links are in the server log and invitations are limited per person.
     for device in queries.devices(market, person_id, wall_us()):
-        if device.kind == access_pb.DEVICE_KIND_INVITATION:
+        if device.kind == pb.DEVICE_KIND_INVITATION:
             await devices.sign_out(supervisor.host.runtime, person_id, device.device_id, EDGE.person_id)
 
-    request = access_pb.InvitePersonRequest(
+    request = pb.InvitePersonRequest(
         request_id=secrets.token_hex(16),
         operator_id=EDGE.person_id,
         person_id=person_id,
         roles=(Role.OPERATOR, Role.REVIEWER),
     )
     response = await supervisor.calls.respond(Call("AccessService/InvitePerson", EDGE, request))
-    return access_pb.InvitePersonResponse.FromString(edge.devices.add_invitation_link(response)).link
+    return pb.InvitePersonResponse.FromString(edge.devices.add_invitation_link(response)).link
 
 
 def _announce(settings: Settings, ports: dict[str, int], market_ids: Sequence[str], links: Sequence[str]) -> None:

@@ -26,7 +26,7 @@ from geo.positions.live_index import LiveIndex, PositionUpdates
 from geo.positions.presence import Sightings
 from geo.travel.models import scalar_great_circle_m
 from geo.units import Point
-from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness
 
 FIX_INTERVAL_S = 15
@@ -89,7 +89,7 @@ def drive(trips: list[Trip]) -> list[list[int]]:
             shown_s.setdefault(ride_id, []).append(shown.courier.expected_dropoff_time.seconds - harness.now // SECOND)
             if not fixes_ahead[ride_id]:
                 harness.progress("COMPLETED", ride_id, ride_id)
-                harness.do(Command(GoOfflineRequest(courier_id=ride_id)))
+                harness.do(Command(pb.GoOfflineRequest(courier_id=ride_id)))
                 del fixes_ahead[ride_id]
 
         harness.wait(FIX_INTERVAL_S)

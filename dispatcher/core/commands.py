@@ -16,11 +16,7 @@ from google.protobuf.message import Message
 from dispatcher.core.ids import keyed_hash, pack
 from dispatcher.core.roles import Role
 from geo.units import Ints
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import months_pb2 as months_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.operations_service_pb2 import InterveneRequest, ReverseEntryRequest
+from gig.v1 import pb
 
 # --- Idempotency
 
@@ -100,9 +96,9 @@ class PastJob:
         events: The job's events, newest first. Loaded only if the market asked for them.
     """
 
-    job: job_pb.Job
+    job: pb.Job
     rated: tuple[tuple[int, bool], ...] = ()
-    events: tuple[events_pb.Event, ...] = ()
+    events: tuple[pb.Event, ...] = ()
 
 
 class _OwnRequest(Protocol):
@@ -157,7 +153,7 @@ class Command:
 
     @property
     def kind(self) -> Kind:
-        return self.request.kind if type(self.request) is InterveneRequest else type(self.request)
+        return self.request.kind if type(self.request) is pb.InterveneRequest else type(self.request)
 
     @property
     def author(self) -> str:
@@ -190,10 +186,10 @@ class ContestDecision:
     """
 
     person_id: str
-    decision: transparency_pb.Decision
+    decision: pb.Decision
     statement: str
     contested_before: bool = False
-    upheld: transparency_pb.Review | None = None
+    upheld: pb.Review | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -202,7 +198,7 @@ class AddProof:
 
     courier_id: str
     job_id: str
-    proof: job_pb.ProofFile
+    proof: pb.ProofFile
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -228,7 +224,7 @@ class SettleMonth:
     """Mark a month's open periods as paid. ``open_periods`` comes from the projections, keyed by (person, account)."""
 
     operator_id: str
-    asked: months_pb.SettleMonthRequest
+    asked: pb.SettleMonthRequest
     open_periods: Mapping[tuple[str, int], OpenPeriod]
 
 
@@ -242,8 +238,8 @@ class CorrectShift:
     """
 
     operator_id: str
-    asked: months_pb.CorrectShiftRequest
-    shifts: tuple[months_pb.Shift, ...]
+    asked: pb.CorrectShiftRequest
+    shifts: tuple[pb.Shift, ...]
     until_us: int
 
 
@@ -252,8 +248,8 @@ class ReverseEntry:
     """Reverse a payment, write-off or netting. ``entry`` is the original event, or None if there is no such entry."""
 
     operator_id: str
-    asked: ReverseEntryRequest
-    entry: events_pb.Event | None
+    asked: pb.ReverseEntryRequest
+    entry: pb.Event | None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

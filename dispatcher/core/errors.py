@@ -7,7 +7,7 @@ from typing import Any, Self
 
 from dispatcher.core.exhaustive import find_subclasses
 from dispatcher.core.formatting import shorten_for_error
-from gig.v1.types_pb2 import Place
+from gig.v1 import pb
 
 
 class DispatchError(Exception):
@@ -51,9 +51,9 @@ class ZonesInvalid(InvalidField):
 class UnclearAddress(InvalidField):
     """An address in a request is ambiguous or unknown. ``candidates`` lists the possible matches, best first."""
 
-    candidates: tuple[Place, ...] = ()
+    candidates: tuple[pb.Place, ...] = ()
 
-    def __init__(self, field: str, candidates: Sequence[Place]) -> None:
+    def __init__(self, field: str, candidates: Sequence[pb.Place]) -> None:
         if candidates:
             place_list = "; ".join(
                 f"{place.label} ({place.position.latitude:.5f},{place.position.longitude:.5f})" for place in candidates

@@ -13,14 +13,11 @@ from operator import attrgetter
 from typing import Any
 
 from dispatcher.core.exhaustive import IncompleteTable, require_exhaustive, require_known_keys
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.months_pb2 import Shift
+from gig.v1 import pb
 
 # --- Event types
 
-_FIELDS = events_pb.Event.DESCRIPTOR.oneofs_by_name["body"].fields
+_FIELDS = pb.Event.DESCRIPTOR.oneofs_by_name["body"].fields
 # All event types, identified by their field names in the ``body`` oneof.
 BODIES: tuple[str, ...] = tuple(field.name for field in _FIELDS)
 # Value of ``author`` for events that do not record a caller.
@@ -295,15 +292,15 @@ _check_paths()
 
 # --- Jobs and people affected by an event
 
-Jobs = Sequence[job_pb.Job]
+Jobs = Sequence[pb.Job]
 
 
-def event_body(event: events_pb.Event) -> Any:
+def event_body(event: pb.Event) -> Any:
     """Return the body of an event of any type. Hot paths inline this expression."""
     return getattr(event, event.WhichOneof("body") or "")
 
 
-def get_event_job_ids(event: events_pb.Event) -> list[str]:
+def get_event_job_ids(event: pb.Event) -> list[str]:
     """Return the IDs of the jobs that an event relates to."""
     body_name = event.WhichOneof("body") or ""
     read = _JOB_READERS.get(body_name)
@@ -312,7 +309,7 @@ def get_event_job_ids(event: events_pb.Event) -> list[str]:
     return [job_id for job_id in read(getattr(event, body_name)) if job_id]
 
 
-def get_event_subject_id(event: events_pb.Event) -> str:
+def get_event_subject_id(event: pb.Event) -> str:
     """Return the ID of an event's subject, or an empty string if it has none."""
     body_name = event.WhichOneof("body") or ""
     path = EVENT_KINDS[body_name].subject_id
@@ -323,14 +320,14 @@ def get_event_subject_id(event: events_pb.Event) -> str:
     return subject_ids[0] if subject_ids else ""
 
 
-def get_event_courier_ids(event: events_pb.Event, jobs: Jobs) -> list[str]:
+def get_event_courier_ids(event: pb.Event, jobs: Jobs) -> list[str]:
     """Return the IDs of couriers whose activity an event may change. ``jobs`` are its jobs after it was applied."""
     body_name = event.WhichOneof("body") or ""
     read = _COURIER_READERS.get(body_name)
     return [] if read is None else read(getattr(event, body_name), jobs)
 
 
-def get_changed_past_job(event: events_pb.Event) -> job_pb.Job | None:
+def get_changed_past_job(event: pb.Event) -> pb.Job | None:
     """Return the finished job that an event modifies, or None. The job may no longer be in memory."""
     body_name = event.WhichOneof("body")
     if body_name not in _PAST_JOB_BODIES:
@@ -342,16 +339,16 @@ def get_changed_past_job(event: events_pb.Event) -> job_pb.Job | None:
 
 def get_posting_subjects(body: Any) -> tuple[str, str]:
     """Return the job ID and review ID that an event's postings belong to. Either may be empty."""
-    if isinstance(body, events_pb.ReviewDecided):
+    if isinstance(body, pb.ReviewDecided):
         return body.review.job_id, body.review.review_id
-    if isinstance(body, events_pb.OperatorActed):
+    if isinstance(body, pb.OperatorActed):
         return next(iter(body.intervention.job_ids), ""), ""
-    if isinstance(body, events_pb.TipAdded):
+    if isinstance(body, pb.TipAdded):
         return body.job.job_id, ""
     return getattr(body, "job_id", ""), getattr(body, "review_id", "")
 
 
-def get_event_shift(event: events_pb.Event) -> Shift:
+def get_event_shift(event: pb.Event) -> pb.Shift:
     """Return the shift that an event adds to a timesheet or corrects. If there is none, the result has an empty ID."""
     if event.HasField("courier_offline"):
         return event.courier_offline.shift
@@ -360,7 +357,7 @@ def get_event_shift(event: events_pb.Event) -> Shift:
     return event.operator_acted.intervention.shift
 
 
-def get_accessed_people(body: events_pb.DataAccessed) -> list[str]:
+def get_accessed_people(body: pb.DataAccessed) -> list[str]:
     """Return the IDs of people whose data a privileged user read. A single empty ID means everyone in the market."""
     return [*body.subject_ids] or [""]
 
@@ -369,8 +366,8 @@ def _get_body_courier(body: Any, _jobs: Jobs) -> list[str]:
     return [body.courier_id]
 
 
-def _get_accepting_courier(body: events_pb.OfferAnswered, _jobs: Jobs) -> list[str]:
-    return [body.courier_id] if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED else []
+def _get_accepting_courier(body: pb.OfferAnswered, _jobs: Jobs) -> list[str]:
+    return [body.courier_id] if body.outcome == pb.OFFER_OUTCOME_ACCEPTED else []
 
 
 def _get_job_courier(_body: Any, jobs: Jobs) -> list[str]:
@@ -381,7 +378,7 @@ def _get_assigned_couriers(_body: Any, jobs: Jobs) -> list[str]:
     return [job.courier_id for job in jobs if job.HasField("assign_time")]
 
 
-def _get_replanned_courier(body: events_pb.StopChanged, _jobs: Jobs) -> list[str]:
+def _get_replanned_courier(body: pb.StopChanged, _jobs: Jobs) -> list[str]:
     return [body.job.courier_id] if body.plan else []
 
 

@@ -12,9 +12,7 @@ from collections.abc import Iterable
 from functools import lru_cache
 from itertools import product
 
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 
 # Maximum gap between two courier numbers. The market and its measures use these numbers as array indices, so the limit
 # stops a corrupt event from exhausting memory.
@@ -112,7 +110,7 @@ def parse_link_job_id(secret: str) -> str:
 #
 # Records store their IDs twice: as a list in ``decided_by_ids`` and as a joined string in ``decided_by``.
 
-Decided = rating_pb.StandingChange | events_pb.RatingRevised | transparency_pb.Review | transparency_pb.Decision
+Decided = pb.StandingChange | pb.RatingRevised | pb.Review | pb.Decision
 # Separates the IDs in ``decided_by``. IDs never contain commas or spaces.
 SEPARATOR = ", "
 

@@ -12,13 +12,11 @@ from typing import Any, TypeAlias
 
 from dispatcher.core.exhaustive import require_exhaustive
 from dispatcher.core.messages import Record, get_descriptor, walk_fields
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1.types_pb2 import Reason, ReasonCode, ReasonValue
+from gig.v1 import pb
 
-Value: TypeAlias = ReasonValue
+Value: TypeAlias = pb.ReasonValue
 # A structured reason, or a string to show verbatim.
-Why: TypeAlias = Reason | str
+Why: TypeAlias = pb.Reason | str
 
 # The text field that accompanies ``why``, keyed by message name.
 TEXT_FIELDS = require_exhaustive(
@@ -38,16 +36,16 @@ TEXT_FIELDS = require_exhaustive(
     },
     {
         field.containing_type.name
-        for field in walk_fields(get_descriptor(events_pb.Event), get_descriptor(pay_pb.StatementLine))
+        for field in walk_fields(get_descriptor(pb.Event), get_descriptor(pb.StatementLine))
         if field.name == "why" and field.containing_type is not None
     },
     "text fields that show the sentence of a reason",
 )
 
 
-def build_reason(code: ReasonCode.ValueType, *values: Value) -> Reason:
+def build_reason(code: pb.ReasonCode.ValueType, *values: Value) -> pb.Reason:
     """Build a reason. Pass ``values`` in the order in which they appear in the English sentence."""
-    return Reason(code=code, values=values)
+    return pb.Reason(code=code, values=values)
 
 
 @lru_cache(maxsize=4096)  # policies have few distinct rates
@@ -72,7 +70,7 @@ def get_why(record: Any) -> Why:
 def set_why(record: Record, why: Why) -> Record:
     """Set the structured reason or the text field on a record that has neither, and return the record."""
     holder: Any = record
-    if isinstance(why, Reason):
+    if isinstance(why, pb.Reason):
         holder.why.CopyFrom(why)
     elif why:
         setattr(holder, TEXT_FIELDS[holder.DESCRIPTOR.name], why)

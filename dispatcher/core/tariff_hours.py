@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
 
-def is_timed(tariff: policy_pb.Tariff) -> bool:
+def is_timed(tariff: pb.Tariff) -> bool:
     """Return whether a tariff is limited to certain hours or days."""
     return bool(tariff.from_hour or tariff.until_hour or tariff.weekdays or tariff.holidays)
 
 
-def get_hours(tariff: policy_pb.Tariff) -> tuple[str, str]:
+def get_hours(tariff: pb.Tariff) -> tuple[str, str]:
     """Return a tariff's local start and end times. If the start is after the end, the range spans midnight."""
     return tariff.from_hour or "00:00", tariff.until_hour or "24:00"

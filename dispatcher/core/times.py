@@ -16,9 +16,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.events import get_bodies_with
 from dispatcher.core.messages import Record, copy_message, iter_submessages
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import pb
 
 # --- Conversions
 
@@ -149,24 +147,24 @@ def occurred_us(body: Any, event_us: int) -> int:
     return event_us
 
 
-def tap_us(occurred: events_pb.Occurred, report_us: int) -> int:
+def tap_us(occurred: pb.Occurred, report_us: int) -> int:
     """Return a step's device time in Unix microseconds, corrected for clock offset and capped at ``report_us``."""
     if not occurred.HasField("reported_time"):
         return report_us
     return min(timestamp_us(occurred.reported_time) + duration_us(occurred.clock_offset), report_us)
 
 
-def event_occurred_us(event: events_pb.Event, kind: str) -> int:
+def event_occurred_us(event: pb.Event, kind: str) -> int:
     """Return when an event of any type happened, in Unix microseconds. ``kind`` is the name of its body field."""
     at_us = timestamp_us(event.time)
     return occurred_us(getattr(event, kind), at_us) if kind in STEPS else at_us
 
 
-def released_us(rating: rating_pb.Rating) -> int:
+def released_us(rating: pb.Rating) -> int:
     """Return when a rating took effect, in Unix microseconds. Its age is measured from this time."""
     return timestamp_us(rating.release_time if rating.HasField("release_time") else rating.rate_time)
 
 
-def known_end_us(job: job_pb.Job) -> int:
+def known_end_us(job: pb.Job) -> int:
     """Return when a job was reported as ended, in Unix microseconds."""
     return timestamp_us(job.end_report_time if job.HasField("end_report_time") else job.end_time)

@@ -18,42 +18,37 @@ from dispatcher.languages.reasons import format_record_reason, write_sentence, w
 from dispatcher.market.shared.plausibility import describe_consequence, describe_flag
 from dispatcher.policy.defaults import get_policy_time_zone
 from dispatcher.pricing.tariffs import saturate
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.terms import COST_TERMS
 
 CONTESTABLE = require_exhaustive(
     frozenset(
         {
-            transparency_pb.DECISION_KIND_OFFER,
-            transparency_pb.DECISION_KIND_PRICE,
-            transparency_pb.DECISION_KIND_SURGE,
-            transparency_pb.DECISION_KIND_SCORE,
-            transparency_pb.DECISION_KIND_STANDING,
-            transparency_pb.DECISION_KIND_EXCLUSION,
-            transparency_pb.DECISION_KIND_FLAG,
-            transparency_pb.DECISION_KIND_INTERVENTION,
-            transparency_pb.DECISION_KIND_CHANGE,
-            transparency_pb.DECISION_KIND_SHIFT,
+            pb.DECISION_KIND_OFFER,
+            pb.DECISION_KIND_PRICE,
+            pb.DECISION_KIND_SURGE,
+            pb.DECISION_KIND_SCORE,
+            pb.DECISION_KIND_STANDING,
+            pb.DECISION_KIND_EXCLUSION,
+            pb.DECISION_KIND_FLAG,
+            pb.DECISION_KIND_INTERVENTION,
+            pb.DECISION_KIND_CHANGE,
+            pb.DECISION_KIND_SHIFT,
         }
     ),
-    get_enum_numbers(transparency_pb.DecisionKind),
+    get_enum_numbers(pb.DecisionKind),
     "kinds of decisions that a person can contest",
-    without={transparency_pb.DECISION_KIND_CONTEST},
+    without={pb.DECISION_KIND_CONTEST},
 )
 
 
 def explain(
-    event: events_pb.Event,
+    event: pb.Event,
     decision_id: str,
     person_id: str,
-    policy: policy_pb.Policy,
+    policy: pb.Policy,
     language: Language = ENGLISH,
-) -> transparency_pb.Decision:
+) -> pb.Decision:
     """Explain a decision that affects a person.
 
     Args:
@@ -70,10 +65,10 @@ def explain(
         key for key in find_decisions(event) if key.decision_id == decision_id and person_id in ("", key.person_id)
     )
 
-    decision = transparency_pb.Decision(
+    decision = pb.Decision(
         decision_id=decision_id,
         kind=key.kind,
-        decider=transparency_pb.DECIDER_RULE,
+        decider=pb.DECIDER_RULE,
         person_id=key.person_id,
         job_id=key.job_id,
         time=event.time,
@@ -95,9 +90,9 @@ def explain(
 
 
 def _explain_price(
-    decision: transparency_pb.Decision,
+    decision: pb.Decision,
     key: DecisionKey,
-    body: events_pb.JobQuoted | events_pb.JobPlaced,
+    body: pb.JobQuoted | pb.JobPlaced,
     language: Language,
 ) -> None:
     """Explain the fare, or its surge component, to the client."""
@@ -113,7 +108,7 @@ def _explain_price(
         _add_input(decision, "demand", job.surge.demand, "jobs")
         _add_input(decision, "supply", job.surge.supply, "couriers")
 
-    if key.kind == transparency_pb.DECISION_KIND_SURGE:
+    if key.kind == pb.DECISION_KIND_SURGE:
         decision.sentence = sentences.explain_surge(job.surge, job.fare, language)
         return
 
@@ -125,9 +120,9 @@ def _explain_price(
 
 
 def _explain_offer(
-    decision: transparency_pb.Decision,
+    decision: pb.Decision,
     key: DecisionKey,
-    body: events_pb.OfferMade | events_pb.ReservationOffered,
+    body: pb.OfferMade | pb.ReservationOffered,
     language: Language,
 ) -> None:
     """Explain an offer, its pay or its surge component to the courier."""
@@ -136,7 +131,7 @@ def _explain_offer(
 
     if key.compared:  # the person was a candidate, but another courier got the offer
         _explain_not_offered(decision, key, offer, language)
-    elif key.kind == transparency_pb.DECISION_KIND_OFFER:
+    elif key.kind == pb.DECISION_KIND_OFFER:
         _explain_courier_choice(decision, offer, language)
         destinations = sentences.describe_destinations(offer, language)
         decision.sentence = sentences.join_sentences(decision.sentence, destinations)
@@ -144,12 +139,12 @@ def _explain_offer(
         _explain_offered_pay(decision, key, offer, language)
 
 
-def _explain_courier_choice(decision: transparency_pb.Decision, offer: offer_pb.Offer, language: Language) -> None:
+def _explain_courier_choice(decision: pb.Decision, offer: pb.Offer, language: Language) -> None:
     """Explain why the courier got an offer."""
     decision.offer.CopyFrom(offer)
 
     if offer.intervention_decision_id:
-        decision.decider = transparency_pb.DECIDER_HUMAN
+        decision.decider = pb.DECIDER_HUMAN
         decision.rule = "an operator's decision"
         decision.sentence = language.gettext(sentences.OFFER_BY_OPERATOR, decision_id=offer.intervention_decision_id)
         return
@@ -172,14 +167,12 @@ def _explain_courier_choice(decision: transparency_pb.Decision, offer: offer_pb.
     if offer.pay.minor_units:  # zero for hourly-paid couriers
         _add_amount(decision, "pay", offer.pay.minor_units, offer.pay.currency_code)
 
-    decision.decider = transparency_pb.DECIDER_SOLVER
+    decision.decider = pb.DECIDER_SOLVER
     decision.rule = _get_offer_rule(offer)
     decision.sentence = sentences.explain_offer(offer, language)
 
 
-def _explain_offered_pay(
-    decision: transparency_pb.Decision, key: DecisionKey, offer: offer_pb.Offer, language: Language
-) -> None:
+def _explain_offered_pay(decision: pb.Decision, key: DecisionKey, offer: pb.Offer, language: Language) -> None:
     """Explain the pay for one job in an offer, or its surge component."""
     job = next(job for job in offer.jobs if job.job_id == key.job_id)
     decision.pay.CopyFrom(job.pay)
@@ -187,7 +180,7 @@ def _explain_offered_pay(
     _add_input(decision, "trip_distance", job.trip_distance_metres, "m")
     _add_input(decision, "trip_duration", job.trip_duration.seconds, "s")
 
-    if key.kind == transparency_pb.DECISION_KIND_SURGE:
+    if key.kind == pb.DECISION_KIND_SURGE:
         decision.rule = "pass-through of surge"
         decision.sentence = sentences.explain_surge_share(job.pay, language)
     elif offer.assigned or not job.pay.lines:  # the courier is paid by the hour
@@ -198,7 +191,7 @@ def _explain_offered_pay(
         decision.sentence = sentences.explain_price(sentences.PAY, job.pay, decision.policy_version, language)
 
 
-def _get_offer_rule(offer: offer_pb.Offer) -> str:
+def _get_offer_rule(offer: pb.Offer) -> str:
     """Return the rule that selected an offer's courier. Reservation offers are made outside matching rounds."""
     if offer.reason.matcher:
         return "the operator's own algorithm"
@@ -208,7 +201,7 @@ def _get_offer_rule(offer: offer_pb.Offer) -> str:
 
 
 def _explain_reservation_end(
-    decision: transparency_pb.Decision, key: DecisionKey, body: events_pb.ReservationEnded, language: Language
+    decision: pb.Decision, key: DecisionKey, body: pb.ReservationEnded, language: Language
 ) -> None:
     if body.postings.legs:  # a late cancellation or change incurred a fee or compensation
         amount = _add_net_amount(decision, key.person_id, body.postings)
@@ -222,19 +215,15 @@ def _explain_reservation_end(
     decision.sentence = sentences.explain_reservation_end(body, language)
 
 
-def _explain_postponement(
-    decision: transparency_pb.Decision, key: DecisionKey, body: events_pb.JobReleased, language: Language
-) -> None:
+def _explain_postponement(decision: pb.Decision, key: DecisionKey, body: pb.JobReleased, language: Language) -> None:
     amount = _add_net_amount(decision, key.person_id, body.postings)
     decision.rule = "cancellations"
     decision.sentence = sentences.explain_postponement(body, amount, language, key.person_id)
 
 
-def _explain_not_offered(
-    decision: transparency_pb.Decision, key: DecisionKey, offer: offer_pb.Offer, language: Language
-) -> None:
+def _explain_not_offered(decision: pb.Decision, key: DecisionKey, offer: pb.Offer, language: Language) -> None:
     """Explain to an unsuccessful candidate why they were not chosen, without identifying the chosen courier."""
-    decision.decider = transparency_pb.DECIDER_SOLVER
+    decision.decider = pb.DECIDER_SOLVER
     decision.rule = _get_offer_rule(offer)
 
     alternative = next(other for other in offer.reason.alternatives if other.courier_id == key.person_id)
@@ -250,32 +239,28 @@ def _explain_not_offered(
     decision.sentence = sentences.explain_not_offered(alternative, offer.reason, language)
 
 
-def _label_terms(decision: transparency_pb.Decision, terms: Iterable[offer_pb.CostTerm], language: Language) -> None:
+def _label_terms(decision: pb.Decision, terms: Iterable[pb.CostTerm], language: Language) -> None:
     """Add display labels for cost terms. An upgraded log may contain obsolete terms, which are skipped."""
     for term in terms:
         if term.name in COST_TERMS:
             decision.term_labels.add(name=term.name, label=language.gettext(COST_TERMS[term.name].words))
 
 
-def _explain_cancellation(
-    decision: transparency_pb.Decision, key: DecisionKey, body: events_pb.JobCancelled, language: Language
-) -> None:
+def _explain_cancellation(decision: pb.Decision, key: DecisionKey, body: pb.JobCancelled, language: Language) -> None:
     decision.rule = "cancellations"
     decision.policy_version = body.policy_version
     amount = _add_net_amount(decision, key.person_id, body.postings)
     decision.sentence = sentences.explain_cancellation(body, amount, language, key.person_id)
 
 
-def _explain_failure(
-    decision: transparency_pb.Decision, key: DecisionKey, body: events_pb.JobFailed, language: Language
-) -> None:
+def _explain_failure(decision: pb.Decision, key: DecisionKey, body: pb.JobFailed, language: Language) -> None:
     decision.policy_version = body.policy_version
     amount = _add_net_amount(decision, key.person_id, body.postings)
 
     if body.returned:
         decision.rule = "jobs.nobody_there"
         decision.sentence = sentences.explain_return(body, amount, language)
-    elif body.by == job_pb.ACTOR_RULE:
+    elif body.by == pb.ACTOR_RULE:
         decision.rule = "jobs.lost_contact"
         decision.sentence = sentences.explain_lost_contact(body, amount, language)
     else:
@@ -283,17 +268,13 @@ def _explain_failure(
         decision.sentence = sentences.explain_partial_job(body, key.person_id, amount, language)
 
 
-def _explain_expense(
-    decision: transparency_pb.Decision, key: DecisionKey, body: events_pb.ExpenseAdded, language: Language
-) -> None:
+def _explain_expense(decision: pb.Decision, key: DecisionKey, body: pb.ExpenseAdded, language: Language) -> None:
     decision.rule = "expenses"
     amount = _add_net_amount(decision, key.person_id, body.postings)
     decision.sentence = sentences.explain_expense(body, amount, language)
 
 
-def _explain_rating(
-    decision: transparency_pb.Decision, _key: DecisionKey, body: events_pb.JobRated, language: Language
-) -> None:
+def _explain_rating(decision: pb.Decision, _key: DecisionKey, body: pb.JobRated, language: Language) -> None:
     rating = body.rating
     decision.rating.CopyFrom(rating)
     decision.policy_version = rating.policy_version
@@ -304,15 +285,15 @@ def _explain_rating(
     _add_input(decision, "score_before", rating.score_before, "stars")
     _add_input(decision, "score_after", rating.score_after, "stars")
 
-    is_counted = rating.cause == policy_pb.EXCLUSION_CAUSE_UNSPECIFIED
+    is_counted = rating.cause == pb.EXCLUSION_CAUSE_UNSPECIFIED
     decision.rule = "ratings" if is_counted else f"ratings.exclusions: {format_record_reason(rating)}"
     decision.sentence = sentences.explain_rating(rating, language)
 
 
 def _explain_revised_rating(
-    decision: transparency_pb.Decision, key: DecisionKey, body: events_pb.RatingRevised, language: Language
+    decision: pb.Decision, key: DecisionKey, body: pb.RatingRevised, language: Language
 ) -> None:
-    decision.decider = transparency_pb.DECIDER_HUMAN
+    decision.decider = pb.DECIDER_HUMAN
     set_deciders(decision, body.decided_by_ids)
     decision.rating.CopyFrom(body.rating)
     decision.policy_version = body.rating.policy_version
@@ -321,13 +302,11 @@ def _explain_revised_rating(
     _add_input(decision, "stars", body.rating.stars, "stars")
     _add_input(decision, "counted_stars", body.rating.counted_stars, "stars")
 
-    is_counted = key.kind == transparency_pb.DECISION_KIND_SCORE
+    is_counted = key.kind == pb.DECISION_KIND_SCORE
     decision.sentence = sentences.explain_revised_rating(body, language, counts=is_counted)
 
 
-def _explain_standing(
-    decision: transparency_pb.Decision, _key: DecisionKey, body: events_pb.StandingChanged, language: Language
-) -> None:
+def _explain_standing(decision: pb.Decision, _key: DecisionKey, body: pb.StandingChanged, language: Language) -> None:
     change = body.change
     decision.standing.CopyFrom(change)
     decision.policy_version = change.policy_version
@@ -339,7 +318,7 @@ def _explain_standing(
         decision.rule = f"review {change.review_id}"
 
     if change.decided_by:
-        decision.decider = transparency_pb.DECIDER_HUMAN
+        decision.decider = pb.DECIDER_HUMAN
         set_deciders(decision, change.decided_by_ids)
 
     if change.rule:
@@ -353,10 +332,10 @@ def _explain_standing(
 
 
 def _explain_contest_reply(
-    decision: transparency_pb.Decision, _key: DecisionKey, body: events_pb.ReviewDecided, language: Language
+    decision: pb.Decision, _key: DecisionKey, body: pb.ReviewDecided, language: Language
 ) -> None:
     review = body.review
-    decision.decider = transparency_pb.DECIDER_HUMAN
+    decision.decider = pb.DECIDER_HUMAN
     set_deciders(decision, (opinion.reviewer_id for opinion in review.opinions))
     decision.policy_version = review.policy_version
     decision.rule = "a human's review"
@@ -370,16 +349,14 @@ def _explain_contest_reply(
     decision.sentence = sentences.explain_contest_reply(review, language)
 
 
-def _explain_flag(
-    decision: transparency_pb.Decision, _key: DecisionKey, body: events_pb.ProgressFlagged, language: Language
-) -> None:
+def _explain_flag(decision: pb.Decision, _key: DecisionKey, body: pb.ProgressFlagged, language: Language) -> None:
     flag = body.flag
     decision.flag.CopyFrom(flag)
     decision.policy_version = flag.policy_version
     decision.rule = "plausibility"
 
     for fact in flag.facts:
-        name = value_name(transparency_pb.PlausibilityCheck, fact.check)
+        name = value_name(pb.PlausibilityCheck, fact.check)
         _add_input(decision, name, fact.metres, "m")
         _add_input(decision, f"{name}.elapsed", duration_us(fact.elapsed) / SECOND, "s")
         _add_input(decision, f"{name}.most", fact.most_metres, "m")
@@ -388,9 +365,9 @@ def _explain_flag(
 
 
 def _explain_shift(
-    decision: transparency_pb.Decision,
+    decision: pb.Decision,
     key: DecisionKey,
-    body: events_pb.CourierOffline | events_pb.ShiftRevised,
+    body: pb.CourierOffline | pb.ShiftRevised,
     language: Language,
 ) -> None:
     decision.rule = "timesheet"
@@ -399,10 +376,8 @@ def _explain_shift(
     decision.sentence = sentences.explain_shift(body.shift, body.postings.currency_code, language)
 
 
-def _explain_intervention(
-    decision: transparency_pb.Decision, key: DecisionKey, body: events_pb.OperatorActed, language: Language
-) -> None:
-    decision.decider = transparency_pb.DECIDER_HUMAN
+def _explain_intervention(decision: pb.Decision, key: DecisionKey, body: pb.OperatorActed, language: Language) -> None:
+    decision.decider = pb.DECIDER_HUMAN
     set_deciders(decision, [body.operator_id])
     decision.rule = "an operator's decision"
     decision.intervention.CopyFrom(body.intervention)
@@ -418,13 +393,11 @@ def _explain_intervention(
     amount = 0
     if body.HasField("postings"):
         amount = _add_net_amount(decision, key.person_id, body.postings)
-    redacted_body = events_pb.OperatorActed(intervention=decision.intervention, postings=body.postings)
+    redacted_body = pb.OperatorActed(intervention=decision.intervention, postings=body.postings)
     decision.sentence = sentences.explain_intervention(redacted_body, amount, language)
 
 
-def _explain_quoted_change(
-    decision: transparency_pb.Decision, _key: DecisionKey, body: events_pb.ChangeQuoted, language: Language
-) -> None:
+def _explain_quoted_change(decision: pb.Decision, _key: DecisionKey, body: pb.ChangeQuoted, language: Language) -> None:
     """Explain the new fare to the client."""
     _add_change_inputs(decision, body.change)
     decision.fare.CopyFrom(body.change.after.fare)
@@ -432,7 +405,7 @@ def _explain_quoted_change(
 
 
 def _explain_accepted_change(
-    decision: transparency_pb.Decision, _key: DecisionKey, body: events_pb.ChangeAccepted, language: Language
+    decision: pb.Decision, _key: DecisionKey, body: pb.ChangeAccepted, language: Language
 ) -> None:
     """Explain the new pay to the courier, who is asked to agree once the client has accepted the quoted change."""
     _add_change_inputs(decision, body.change)
@@ -442,11 +415,11 @@ def _explain_accepted_change(
 
 
 def _explain_answered_change(
-    decision: transparency_pb.Decision, _key: DecisionKey, body: events_pb.ChangeAnswered, language: Language
+    decision: pb.Decision, _key: DecisionKey, body: pb.ChangeAnswered, language: Language
 ) -> None:
     """Explain the outcome to the client."""
     decision.policy_version = body.change.policy_version
-    timed_out = body.change.state == job_pb.JOB_CHANGE_STATE_TIMED_OUT
+    timed_out = body.change.state == pb.JOB_CHANGE_STATE_TIMED_OUT
     decision.rule = "offers.time_to_answer" if timed_out else "the answer"
     if body.change.by_driver:
         _add_change_inputs(decision, body.change)
@@ -454,7 +427,7 @@ def _explain_answered_change(
     decision.sentence = sentences.explain_change_outcome(body.change, language)
 
 
-def _add_change_inputs(decision: transparency_pb.Decision, change: job_pb.JobChange) -> None:
+def _add_change_inputs(decision: pb.Decision, change: pb.JobChange) -> None:
     decision.policy_version = change.policy_version
     decision.rule = "tariff"
     for name, terms in (("before", change.before), ("after", change.after)):
@@ -462,23 +435,23 @@ def _add_change_inputs(decision: transparency_pb.Decision, change: job_pb.JobCha
         _add_input(decision, f"trip_duration.{name}", terms.trip_duration.seconds, "s")
 
 
-def _add_input(decision: transparency_pb.Decision, name: str, value: float, unit: str) -> None:
+def _add_input(decision: pb.Decision, name: str, value: float, unit: str) -> None:
     decision.inputs.add(name=name, value=value, unit=unit)
 
 
-def _add_net_amount(decision: transparency_pb.Decision, person_id: str, postings: types_pb.Postings) -> int:
+def _add_net_amount(decision: pb.Decision, person_id: str, postings: pb.Postings) -> int:
     """Add the person's net amount in the postings as an input, and return it in minor units (negative if they pay)."""
     amount = sum(leg.minor_units for leg in postings.legs if leg.holder_id == person_id)
     _add_amount(decision, "amount", amount, postings.currency_code)
     return amount
 
 
-def _add_amount(decision: transparency_pb.Decision, name: str, minor_units: int, currency: str) -> None:
-    amount = types_pb.Money(minor_units=saturate(minor_units), currency_code=currency)
+def _add_amount(decision: pb.Decision, name: str, minor_units: int, currency: str) -> None:
+    amount = pb.Money(minor_units=saturate(minor_units), currency_code=currency)
     decision.inputs.add(name=name, value=amount.minor_units, unit=f"minor units of {currency}", amount=amount)
 
 
-_EXPLAINERS: dict[str, Callable[[transparency_pb.Decision, DecisionKey, Any, Language], None]] = require_exhaustive(
+_EXPLAINERS: dict[str, Callable[[pb.Decision, DecisionKey, Any, Language], None]] = require_exhaustive(
     {
         "job_quoted": _explain_price,
         "job_placed": _explain_price,

@@ -16,14 +16,12 @@ from dispatcher.explain.timeline.jobs import (
     describe_late_completion,
 )
 from dispatcher.languages import N_
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 
 _WITHDRAWN = N_("The offer to {courier} for {jobs} will be withdrawn.")
 
 
-def describe_effects(events: Iterable[events_pb.Event], narrator: Narrator) -> list[str]:
+def describe_effects(events: Iterable[pb.Event], narrator: Narrator) -> list[str]:
     """Return a sentence for each effect, in order."""
     sentences = []
     for event in events:
@@ -59,9 +57,9 @@ def _describe_payments(body: Any, narrator: Narrator) -> str:
     return "; ".join(texts) + "." if texts else ""
 
 
-def _describe_intervention(body: events_pb.OperatorActed, narrator: Narrator) -> str:
+def _describe_intervention(body: pb.OperatorActed, narrator: Narrator) -> str:
     intervention = body.intervention
-    if intervention.kind == transparency_pb.INTERVENTION_KIND_SEND_NOTICE:
+    if intervention.kind == pb.INTERVENTION_KIND_SEND_NOTICE:
         return narrator.gettext(
             "{courier} will get this message: “{notice}”", courier=intervention.courier_id, notice=intervention.notice
         )
@@ -72,19 +70,19 @@ def _describe_intervention(body: events_pb.OperatorActed, narrator: Narrator) ->
     return narrator.gettext("This plan has conflicts: {violations}.", violations=violations)
 
 
-def _describe_offer_answer(body: events_pb.OfferAnswered, narrator: Narrator) -> str:
-    is_accepted = body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED
+def _describe_offer_answer(body: pb.OfferAnswered, narrator: Narrator) -> str:
+    is_accepted = body.outcome == pb.OFFER_OUTCOME_ACCEPTED
     message = N_("{courier} will take {jobs}.") if is_accepted else _WITHDRAWN
     return narrator.gettext(message, courier=body.courier_id, jobs=narrator.name_jobs(body.job_ids))
 
 
-def _describe_reservation_answer(body: events_pb.ReservationAnswered, narrator: Narrator) -> str:
-    is_accepted = body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED
+def _describe_reservation_answer(body: pb.ReservationAnswered, narrator: Narrator) -> str:
+    is_accepted = body.outcome == pb.OFFER_OUTCOME_ACCEPTED
     message = N_("Job {jobs} will be reserved for {courier}.") if is_accepted else _WITHDRAWN
     return narrator.gettext(message, courier=body.courier_id, jobs=narrator.name_job(body.job_id))
 
 
-def _describe_offer(body: events_pb.OfferMade | events_pb.ReservationOffered, narrator: Narrator) -> str:
+def _describe_offer(body: pb.OfferMade | pb.ReservationOffered, narrator: Narrator) -> str:
     offer = body.offer
     jobs = narrator.name_jobs(job.job_id for job in offer.jobs)
 
@@ -97,10 +95,10 @@ def _describe_offer(body: events_pb.OfferMade | events_pb.ReservationOffered, na
     )
 
 
-def _describe_stop_report(body: events_pb.StopReported, narrator: Narrator) -> str:
-    if body.step == courier_pb.PROGRESS_STEP_COMPLETED:
+def _describe_stop_report(body: pb.StopReported, narrator: Narrator) -> str:
+    if body.step == pb.PROGRESS_STEP_COMPLETED:
         message = N_("{courier} will be marked as having completed {stop} for job {job}.")
-    elif body.step == courier_pb.PROGRESS_STEP_FAILED:
+    elif body.step == pb.PROGRESS_STEP_FAILED:
         message = N_("{courier} will skip {stop} for job {job}.")
     else:
         message = N_("{courier} will be marked as arrived at {stop} for job {job}.")
@@ -109,7 +107,7 @@ def _describe_stop_report(body: events_pb.StopReported, narrator: Narrator) -> s
     return narrator.gettext(message, courier=body.courier_id, stop=stop, job=body.job_id)
 
 
-def _describe_stop_change(body: events_pb.StopChanged, narrator: Narrator) -> str:
+def _describe_stop_change(body: pb.StopChanged, narrator: Narrator) -> str:
     job = body.job
     message = N_("Job {job} will cover {distance}, with a fare of {fare} and courier pay of {pay}.")
     if job.paid_by_hour:
@@ -118,7 +116,7 @@ def _describe_stop_change(body: events_pb.StopChanged, narrator: Narrator) -> st
     return narrator.gettext(message, job=job.job_id, distance=distance, fare=job.fare.total, pay=job.pay.total)
 
 
-def _describe_late_work(body: events_pb.LostJobCompleted, narrator: Narrator) -> str:
+def _describe_late_work(body: pb.LostJobCompleted, narrator: Narrator) -> str:
     totals = describe_correction(body, narrator) if body.job.HasField("end_time") else ""
     return join_sentences(describe_late_completion(body, narrator), totals)
 

@@ -12,8 +12,7 @@ from dispatcher.languages.quantities import format_amount
 from dispatcher.pricing import floors
 from dispatcher.pricing.tariffs import BASIS_POINTS
 from dispatcher.pricing.terms import LONG_SHIFT_US, QUIET_S
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # Pay period units: (length in seconds, singular wording, plural wording).
 _PERIOD_UNITS = (
@@ -34,7 +33,7 @@ _PAY_PERIOD_MESSAGES = {
 }
 
 
-def describe_guarantees(policy: policy_pb.Policy, language: Language = ENGLISH, today: str = "") -> Iterator[str]:
+def describe_guarantees(policy: pb.Policy, language: Language = ENGLISH, today: str = "") -> Iterator[str]:
     """Yield a sentence for each pay floor that can top up a courier's pay, and for each change in its rates.
 
     Args:
@@ -71,7 +70,7 @@ def describe_guarantees(policy: policy_pb.Policy, language: Language = ENGLISH, 
         yield language.gettext("Pay periods are counted from {day}.", day=first_day)
 
 
-def describe_doubtful_rates(policy: policy_pb.Policy, today: str) -> str:
+def describe_doubtful_rates(policy: pb.Policy, today: str) -> str:
     """Build an operator warning about rates that are expired or unconfirmed on ``today`` (an ISO 8601 date).
 
     Returns:
@@ -130,7 +129,7 @@ def describe_wage_rules(language: Language) -> list[str]:
     return [language.gettext(message, **limits) for message in messages]
 
 
-def describe_earnings_comparison(policy: policy_pb.Policy, per_hour: int, language: Language = ENGLISH) -> str:
+def describe_earnings_comparison(policy: pb.Policy, per_hour: int, language: Language = ENGLISH) -> str:
     """Describe the hourly benchmark that the measures compare earnings against.
 
     ``per_hour`` is in minor units. If it is 0, the result is an empty string.
@@ -179,7 +178,7 @@ def _format_rates(terms: floors.Terms, currency: str, language: Language) -> str
     return language.gettext("{rates}, with a minimum of {amount}", rates=text, amount=minimum)
 
 
-def _describe_floor(floor: policy_pb.PayFloor, rates: str, period: policy_pb.PayPeriod, language: Language) -> str:
+def _describe_floor(floor: pb.PayFloor, rates: str, period: pb.PayPeriod, language: Language) -> str:
     if floor.settled == floors.SHIFT:
         return language.gettext(_SHIFT_MESSAGES[floor.counts], rates=rates)
 
@@ -192,7 +191,7 @@ def _describe_floor(floor: policy_pb.PayFloor, rates: str, period: policy_pb.Pay
     if not floor.kind:
         return language.gettext("Each job pays at least {rates}.", rates=rates)
 
-    kind = language.gettext(format_choice(types_pb.JobKind, floor.kind))
+    kind = language.gettext(format_choice(pb.JobKind, floor.kind))
     return language.gettext("Each {kind} pays at least {rates}.", kind=kind, rates=rates)
 
 

@@ -7,25 +7,19 @@ from typing import NamedTuple
 
 from dispatcher.core.events import Use, get_bodies_for
 from dispatcher.core.exhaustive import require_exhaustive
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
-OFFER = transparency_pb.DECISION_KIND_OFFER
-PRICE = transparency_pb.DECISION_KIND_PRICE
-SURGE = transparency_pb.DECISION_KIND_SURGE
-SCORE = transparency_pb.DECISION_KIND_SCORE
-STANDING = transparency_pb.DECISION_KIND_STANDING
-EXCLUSION = transparency_pb.DECISION_KIND_EXCLUSION
-CONTEST = transparency_pb.DECISION_KIND_CONTEST
-FLAG = transparency_pb.DECISION_KIND_FLAG
-INTERVENTION = transparency_pb.DECISION_KIND_INTERVENTION
-CHANGE = transparency_pb.DECISION_KIND_CHANGE
-SHIFT = transparency_pb.DECISION_KIND_SHIFT
+OFFER = pb.DECISION_KIND_OFFER
+PRICE = pb.DECISION_KIND_PRICE
+SURGE = pb.DECISION_KIND_SURGE
+SCORE = pb.DECISION_KIND_SCORE
+STANDING = pb.DECISION_KIND_STANDING
+EXCLUSION = pb.DECISION_KIND_EXCLUSION
+CONTEST = pb.DECISION_KIND_CONTEST
+FLAG = pb.DECISION_KIND_FLAG
+INTERVENTION = pb.DECISION_KIND_INTERVENTION
+CHANGE = pb.DECISION_KIND_CHANGE
+SHIFT = pb.DECISION_KIND_SHIFT
 
 
 class DecisionKey(NamedTuple):
@@ -37,13 +31,13 @@ class DecisionKey(NamedTuple):
 
     person_id: str
     decision_id: str
-    kind: transparency_pb.DecisionKind.ValueType
+    kind: pb.DecisionKind.ValueType
     job_id: str = ""
     # Whether the person was a candidate for the offer but was not chosen.
     compared: bool = False
 
 
-def find_decisions(event: events_pb.Event) -> list[DecisionKey]:
+def find_decisions(event: pb.Event) -> list[DecisionKey]:
     """Return the decisions recorded in an event, in the order they were made."""
     body_name = event.WhichOneof("body") or ""
     find = _FINDERS.get(body_name)
@@ -52,38 +46,38 @@ def find_decisions(event: events_pb.Event) -> list[DecisionKey]:
     return list(find(getattr(event, body_name)))
 
 
-def _find_in_price(body: events_pb.JobQuoted | events_pb.JobPlaced) -> Iterator[DecisionKey]:
+def _find_in_price(body: pb.JobQuoted | pb.JobPlaced) -> Iterator[DecisionKey]:
     job = body.job
     yield DecisionKey(job.client_id, job.price_decision_id, PRICE, job.job_id)
     if job.HasField("surge"):
         yield DecisionKey(job.client_id, _get_surge_id(job), SURGE, job.job_id)
 
 
-def _find_in_placement(body: events_pb.JobPlaced) -> Iterator[DecisionKey]:
+def _find_in_placement(body: pb.JobPlaced) -> Iterator[DecisionKey]:
     if not body.job.HasField("quote_expire_time"):  # otherwise the price was decided with the quote
         yield from _find_in_price(body)
 
 
-def _get_surge_id(job: job_pb.Job | offer_pb.OfferedJob) -> str:
+def _get_surge_id(job: pb.Job | pb.OfferedJob) -> str:
     """Return the surge decision's ID, deriving one from the job ID if a change of multiplier left the job with none."""
     return job.surge_decision_id or f"surge:{job.job_id}"
 
 
-def _find_in_offer(body: events_pb.OfferMade | events_pb.ReservationOffered) -> Iterator[DecisionKey]:
+def _find_in_offer(body: pb.OfferMade | pb.ReservationOffered) -> Iterator[DecisionKey]:
     offer = body.offer
     first_job_id = offer.jobs[0].job_id
     yield DecisionKey(offer.courier_id, offer.offer_id, OFFER, first_job_id)
 
     for job in offer.jobs:
         yield DecisionKey(offer.courier_id, job.price_decision_id, PRICE, job.job_id)
-        if any(line.kind == types_pb.PRICE_LINE_KIND_SURGE for line in job.pay.lines):
+        if any(line.kind == pb.PRICE_LINE_KIND_SURGE for line in job.pay.lines):
             yield DecisionKey(offer.courier_id, _get_surge_id(job), SURGE, job.job_id)
 
     for other in offer.reason.alternatives:
         yield DecisionKey(other.courier_id, offer.reason.not_offered_decision_id, OFFER, first_job_id, compared=True)
 
 
-def _find_in_reservation_end(body: events_pb.ReservationEnded) -> Iterator[DecisionKey]:
+def _find_in_reservation_end(body: pb.ReservationEnded) -> Iterator[DecisionKey]:
     if body.postings.legs:  # a fee or compensation
         yield from _find_in_cancellation(body)
     elif body.decision_id:  # otherwise the courier or the client decided
@@ -91,17 +85,17 @@ def _find_in_reservation_end(body: events_pb.ReservationEnded) -> Iterator[Decis
 
 
 def _find_in_cancellation(
-    body: events_pb.JobCancelled | events_pb.JobReleased | events_pb.ReservationEnded,
+    body: pb.JobCancelled | pb.JobReleased | pb.ReservationEnded,
 ) -> Iterator[DecisionKey]:
     """Yield a decision for each person who pays, receives or is denied money because of a cancellation."""
     people = dict.fromkeys(leg.holder_id for leg in body.postings.legs if leg.holder_id)
-    if not isinstance(body, events_pb.ReservationEnded) and body.came_no_nearer:
+    if not isinstance(body, pb.ReservationEnded) and body.came_no_nearer:
         people[body.courier_id] = None
     for person_id in people:
         yield DecisionKey(person_id, body.decision_id, PRICE, body.job_id)
 
 
-def _find_in_failure(body: events_pb.JobFailed) -> Iterator[DecisionKey]:
+def _find_in_failure(body: pb.JobFailed) -> Iterator[DecisionKey]:
     """Yield a decision for the courier and any paying client when a job fails partway or after contact is lost."""
     if not body.decision_id:
         return
@@ -111,37 +105,37 @@ def _find_in_failure(body: events_pb.JobFailed) -> Iterator[DecisionKey]:
         yield DecisionKey(person_id, body.decision_id, PRICE, body.job_id)
 
 
-def _find_in_expense(body: events_pb.ExpenseAdded) -> Iterator[DecisionKey]:
+def _find_in_expense(body: pb.ExpenseAdded) -> Iterator[DecisionKey]:
     for leg in body.postings.legs:
-        if body.decision_id and leg.account == types_pb.ACCOUNT_CLIENT:
+        if body.decision_id and leg.account == pb.ACCOUNT_CLIENT:
             yield DecisionKey(leg.holder_id, body.decision_id, PRICE, body.job_id)
 
 
-def _find_in_shift(body: events_pb.CourierOffline | events_pb.ShiftRevised) -> Iterator[DecisionKey]:
+def _find_in_shift(body: pb.CourierOffline | pb.ShiftRevised) -> Iterator[DecisionKey]:
     if body.decision_id:
         yield DecisionKey(body.courier_id, body.decision_id, SHIFT)
 
 
-def _find_in_rating(body: events_pb.JobRated | events_pb.RatingRevised) -> Iterator[DecisionKey]:
-    rating: rating_pb.Rating = body.rating
-    kind = SCORE if rating.cause == policy_pb.EXCLUSION_CAUSE_UNSPECIFIED else EXCLUSION
+def _find_in_rating(body: pb.JobRated | pb.RatingRevised) -> Iterator[DecisionKey]:
+    rating: pb.Rating = body.rating
+    kind = SCORE if rating.cause == pb.EXCLUSION_CAUSE_UNSPECIFIED else EXCLUSION
     yield DecisionKey(rating.rated_id, rating.decision_id, kind, rating.job_id)
 
 
-def _find_in_standing_change(body: events_pb.StandingChanged) -> Iterator[DecisionKey]:
+def _find_in_standing_change(body: pb.StandingChanged) -> Iterator[DecisionKey]:
     yield DecisionKey(body.change.person_id, body.decision_id, STANDING)
 
 
-def _find_in_contest(body: events_pb.ReviewDecided) -> Iterator[DecisionKey]:
-    if body.review.kind == transparency_pb.REVIEW_KIND_CONTEST:
+def _find_in_contest(body: pb.ReviewDecided) -> Iterator[DecisionKey]:
+    if body.review.kind == pb.REVIEW_KIND_CONTEST:
         yield DecisionKey(body.review.subject_id, body.decision_id, CONTEST, body.review.job_id)
 
 
-def _find_in_flag(body: events_pb.ProgressFlagged) -> Iterator[DecisionKey]:
+def _find_in_flag(body: pb.ProgressFlagged) -> Iterator[DecisionKey]:
     yield DecisionKey(body.flag.courier_id, body.decision_id, FLAG, body.flag.job_id)
 
 
-def _find_in_intervention(body: events_pb.OperatorActed) -> Iterator[DecisionKey]:
+def _find_in_intervention(body: pb.OperatorActed) -> Iterator[DecisionKey]:
     intervention = body.intervention
     first_job_id = intervention.job_ids[0] if intervention.job_ids else ""
     for person_id in dict.fromkeys((intervention.courier_id, intervention.client_id, intervention.person_id)):
@@ -149,17 +143,17 @@ def _find_in_intervention(body: events_pb.OperatorActed) -> Iterator[DecisionKey
             yield DecisionKey(person_id, body.decision_id, INTERVENTION, first_job_id)
 
 
-def _find_in_quoted_change(body: events_pb.ChangeQuoted) -> Iterator[DecisionKey]:
+def _find_in_quoted_change(body: pb.ChangeQuoted) -> Iterator[DecisionKey]:
     yield DecisionKey(body.client_id, body.change.change_id, CHANGE, body.change.job_id)
 
 
-def _find_in_accepted_change(body: events_pb.ChangeAccepted) -> Iterator[DecisionKey]:
+def _find_in_accepted_change(body: pb.ChangeAccepted) -> Iterator[DecisionKey]:
     """Yield a decision for the courier asked to approve the change. The price was already decided with the quote."""
-    if body.change.state == job_pb.JOB_CHANGE_STATE_ASKED:
+    if body.change.state == pb.JOB_CHANGE_STATE_ASKED:
         yield DecisionKey(body.change.courier_id, body.change.change_id, CHANGE, body.change.job_id)
 
 
-def _find_in_answered_change(body: events_pb.ChangeAnswered) -> Iterator[DecisionKey]:
+def _find_in_answered_change(body: pb.ChangeAnswered) -> Iterator[DecisionKey]:
     yield DecisionKey(body.client_id, body.decision_id, CHANGE, body.change.job_id)
 
 

@@ -17,9 +17,7 @@ from dispatcher.languages import ENGLISH, N_, Language
 from dispatcher.languages.quantities import format_amount, format_exact_km, format_market_time
 from dispatcher.languages.reasons import write_sentence
 from dispatcher.market import Market, queries
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # Placeholders that refer to people, each with the wording for a known and an unknown person.
 _ROLES = {
@@ -42,7 +40,7 @@ class Narrator:
         ids: The IDs of the people mentioned so far, in order, so that access to their data can be logged.
     """
 
-    def __init__(self, market: Market, language: Language = ENGLISH, past_job: job_pb.Job | None = None) -> None:
+    def __init__(self, market: Market, language: Language = ENGLISH, past_job: pb.Job | None = None) -> None:
         self.language = language.in_zone(queries.time_zone(market))
         self.ids: dict[str, None] = {}
         self._market = market
@@ -65,7 +63,7 @@ class Narrator:
             return format_market_time(timestamp_us(value), self.language)
         if isinstance(value, Duration):
             return format_duration(duration_us(value))
-        if isinstance(value, types_pb.Money):
+        if isinstance(value, pb.Money):
             return self.format_money(value.minor_units, value.currency_code)
         return self.name_job(value) if key == "job" else value
 
@@ -117,7 +115,7 @@ class Narrator:
         """Translate a value of one of the enums listed in ``dispatcher.languages.vocabulary``."""
         return self.language.gettext(format_choice(enum, number))
 
-    def describe_violations(self, intervention: transparency_pb.Intervention) -> str:
+    def describe_violations(self, intervention: pb.Intervention) -> str:
         """List the constraints that an intervention's plan violates, each prefixed with its job."""
         copy = copy_message(intervention)
         for value in find_messages(copy, Value):

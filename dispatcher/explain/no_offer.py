@@ -16,10 +16,7 @@ from dispatcher.market.rounds.decide import get_chosen_couriers
 from dispatcher.market.rounds.filter_counts import filter_to_proto
 from dispatcher.market.state.quarantine import QuarantinedItems
 from geo.units import Ints
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from matching.edges.costs import TERMS
 from matching.edges.graph import Candidates
 from matching.filters.registry import FILTERS, EligibilityFilter, PickupLimit
@@ -44,7 +41,7 @@ class Reruns:
 
     job_id: str
     courier_id: str
-    results: list[transparency_pb.NoOffer] = field(default_factory=list)
+    results: list[pb.NoOffer] = field(default_factory=list)
     # Sequence numbers of the rounds that offered the job to the courier, keyed by offer ID.
     offered: dict[str, int] = field(default_factory=dict)
     # Sequence numbers of the rounds in ``offered`` where another courier accepted the job first.
@@ -52,7 +49,7 @@ class Reruns:
     # Sequence numbers of the rounds that skipped the job because it had an open offer.
     under_offer: set[int] = field(default_factory=set)
 
-    def after_event(self, market: Market, event: events_pb.Event, round_event: events_pb.Event | None) -> None:
+    def after_event(self, market: Market, event: pb.Event, round_event: pb.Event | None) -> None:
         """Track offers to the courier, and rerun the round that was opened on the current state, if any.
 
         Args:
@@ -66,13 +63,13 @@ class Reruns:
                 self.offered[offer.offer_id] = offer.round_sequence
 
         answer = event.offer_answered
-        if answer.outcome == courier_pb.OFFER_OUTCOME_TAKEN and answer.offer_id in self.offered:
+        if answer.outcome == pb.OFFER_OUTCOME_TAKEN and answer.offer_id in self.offered:
             self.taken.add(self.offered[answer.offer_id])
 
         if round_event is not None and self._is_waiting(market):
             self.results.append(self._rerun(market, round_event))
 
-    def build_response(self) -> transparency_pb.ExplainNoOfferResponse:
+    def build_response(self) -> pb.ExplainNoOfferResponse:
         """Return a summary of all rounds, plus individual results for the most recent ones."""
         for result in self.results:
             if result.round_sequence in self.offered.values():
@@ -80,7 +77,7 @@ class Reruns:
                 if result.round_sequence in self.taken:
                     result.sentence = "The job was offered to you, but another courier accepted it first."
 
-        return transparency_pb.ExplainNoOfferResponse(
+        return pb.ExplainNoOfferResponse(
             rounds=self.results[-MAX_LISTED_ROUNDS:], sentence=self._summarise(), rounds_in_all=len(self.results)
         )
 
@@ -94,7 +91,7 @@ class Reruns:
         counts = "; ".join(f"{kind} ({count}×)" for kind, count in outcomes.items())
         return f"Matching ran {len(self.results)} times: {counts}. Most recently: {self.results[-1].sentence}"
 
-    def _describe_outcome(self, result: transparency_pb.NoOffer) -> str:
+    def _describe_outcome(self, result: pb.NoOffer) -> str:
         if result.round_sequence in self.offered.values():
             return "you were offered the job"
         if result.round_sequence in self.under_offer:
@@ -113,8 +110,8 @@ class Reruns:
         job = queries.jobs(market).get(self.job_id)
         return job is not None and job.state in lifecycle.WAITING
 
-    def _rerun(self, market: Market, event: events_pb.Event) -> transparency_pb.NoOffer:
-        result = transparency_pb.NoOffer(round_sequence=event.sequence, time=event.time)
+    def _rerun(self, market: Market, event: pb.Event) -> pb.NoOffer:
+        result = pb.NoOffer(round_sequence=event.sequence, time=event.time)
         body = event.round_settled
         positions = queries.positions_of_round(market, body)
         as_of = timestamp_us(body.as_of)
@@ -140,7 +137,7 @@ class Reruns:
         if courier_index is None:
             reason = _explain_unavailable(market, self.courier_id, body)
             if reason == STALE_POSITION:
-                result.gate = offer_pb.ELIGIBILITY_FILTER_POSITION
+                result.gate = pb.ELIGIBILITY_FILTER_POSITION
             result.sentence = f"You weren't available because {reason}."
             return result
 
@@ -179,7 +176,7 @@ class Reruns:
 
         result.cost = int(candidates.cost[edge])
         terms = zip(TERMS, candidates.terms[edge].tolist(), strict=True)
-        result.terms.extend(offer_pb.CostTerm(name=name, cost=cost) for name, cost in terms if cost)
+        result.terms.extend(pb.CostTerm(name=name, cost=cost) for name, cost in terms if cost)
         if body.assigned_numbers[job_index]:  # 0 if the round chose no courier
             result.chosen_cost = body.costs[job_index]
 
@@ -191,9 +188,9 @@ class Reruns:
 
     def _explain_booked(
         self,
-        result: transparency_pb.NoOffer,
+        result: pb.NoOffer,
         market: Market,
-        body: events_pb.RoundSettled,
+        body: pb.RoundSettled,
         positions: PositionDelta,
         courier_number: int,
         digest: int | None,
@@ -218,9 +215,9 @@ class Reruns:
             result.sentence = PLANNED_FOR_ANOTHER if planned_numbers else "The job didn't fit into any courier's run."
 
 
-def _recompute(matching_round: Round, body: events_pb.RoundSettled) -> tuple[Candidates, int, bool]:
+def _recompute(matching_round: Round, body: pb.RoundSettled) -> tuple[Candidates, int, bool]:
     """Recompute a round. Return its candidates, their digest, and whether the assignments and plan match the log."""
-    if body.status == events_pb.ROUND_STATUS_FALLBACK:
+    if body.status == pb.ROUND_STATUS_FALLBACK:
         # The log does not record the stage at which the solver failed.
         candidates = find_eligible_pairs(matching_round.problem)
         return candidates, hash_candidates(candidates), True
@@ -255,13 +252,13 @@ def _find_courier_index(market: Market, matching_round: Round, courier_id: str) 
     return int(indices[0]) if indices.size else None
 
 
-def _explain_unavailable(market: Market, courier_id: str, body: events_pb.RoundSettled) -> str:
+def _explain_unavailable(market: Market, courier_id: str, body: pb.RoundSettled) -> str:
     number = queries.numbers_by_id(market).get(courier_id)
     if number in body.set_aside_numbers:
         return "an error left you out of matching"
 
     courier = queries.couriers(market).get(courier_id)
-    if courier is None or courier.state == courier_pb.COURIER_STATE_OFFLINE:
+    if courier is None or courier.state == pb.COURIER_STATE_OFFLINE:
         return "you were offline"
     if courier.HasField("break_start_time"):
         return "you were on a break"
@@ -305,11 +302,11 @@ def _find_removing_filter(
 
 
 def _explain_not_chosen(
-    body: events_pb.RoundSettled,
+    body: pb.RoundSettled,
     matching_round: Round,
     job_index: int,
     courier_number: int,
-    result: transparency_pb.NoOffer,
+    result: pb.NoOffer,
 ) -> str:
     """Explain why a courier who was a candidate did not get the job."""
     chosen_number = body.assigned_numbers[job_index]

@@ -29,15 +29,13 @@ from dispatcher.pricing.tariffs import (
     list_load_terms,
 )
 from dispatcher.pricing.terms import ESTIMATE_HOLDS_US, estimates_meals, get_policy_weights, remove_free_waiting
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.terms import COST_TERMS, Weights
 from ratings.book import compute_margin
 
 
 def build_short_notice(
-    policy: policy_pb.Policy, language: Language = ENGLISH, *, is_mixed: bool = False, today: str = ""
+    policy: pb.Policy, language: Language = ENGLISH, *, is_mixed: bool = False, today: str = ""
 ) -> list[str]:
     """Return the notice as short paragraphs, one per topic.
 
@@ -50,11 +48,11 @@ def build_short_notice(
     return [" ".join(sentences) for sentences in _build_topics(policy, language, is_mixed, today)]
 
 
-def describe_prices(policy: policy_pb.Policy, language: Language, today: str) -> list[str]:
+def describe_prices(policy: pb.Policy, language: Language, today: str) -> list[str]:
     """Return paragraphs about fares, pay and surge limits, for operators. ``today`` is an ISO 8601 date."""
     fares = []
     for tariff in policy.fares:
-        kind = language.gettext(format_choice(types_pb.JobKind, tariff.kind))
+        kind = language.gettext(format_choice(pb.JobKind, tariff.kind))
         times = [_describe_times(tariff, kind, language)] if tariff.name or is_timed(tariff) else []
         rates = _describe_rates(tariff, policy.currency_code, language)
         cost = language.gettext("Before any extras, each {kind} costs {rates}.", kind=kind, rates=rates)
@@ -74,8 +72,8 @@ def describe_prices(policy: policy_pb.Policy, language: Language, today: str) ->
 
 
 def find_changed_sentences(
-    before: policy_pb.Policy,
-    after: policy_pb.Policy,
+    before: pb.Policy,
+    after: pb.Policy,
     language: Language = ENGLISH,
     *,
     is_mixed: bool = False,
@@ -90,7 +88,7 @@ def find_changed_sentences(
     return removed, added
 
 
-def _list_all_sentences(policy: policy_pb.Policy, language: Language, is_mixed: bool, today: str) -> list[str]:
+def _list_all_sentences(policy: pb.Policy, language: Language, is_mixed: bool, today: str) -> list[str]:
     sentences = [sentence for topic in _build_topics(policy, language, is_mixed, today) for sentence in topic]
     sentences += describe_cost_rules(policy, language, today)
     sentences += describe_offer_rules(policy, language)
@@ -98,7 +96,7 @@ def _list_all_sentences(policy: policy_pb.Policy, language: Language, is_mixed: 
     return sentences
 
 
-def _build_topics(policy: policy_pb.Policy, language: Language, is_mixed: bool, today: str = "") -> list[list[str]]:
+def _build_topics(policy: pb.Policy, language: Language, is_mixed: bool, today: str = "") -> list[list[str]]:
     """Return the short notice's sentences, grouped by topic."""
     automated_decisions = N_(
         "The system automatically decides who gets an offer, what a job pays, who is at fault for a "
@@ -138,7 +136,7 @@ def _build_topics(policy: policy_pb.Policy, language: Language, is_mixed: bool, 
     ]
 
 
-def _build_pay_topics(policy: policy_pb.Policy, language: Language, is_mixed: bool, today: str) -> list[list[str]]:
+def _build_pay_topics(policy: pb.Policy, language: Language, is_mixed: bool, today: str) -> list[list[str]]:
     wage_topic = describe_wage(policy.employment.hourly_wage, policy.currency_code, language)
     tariff_topic = [sentence for tariff in policy.pays for sentence in _describe_tariff(tariff, policy, language)]
     guarantee_topic = list(describe_guarantees(policy, language, today))
@@ -164,7 +162,7 @@ def _build_pay_topics(policy: policy_pb.Policy, language: Language, is_mixed: bo
 # --- Monitoring
 
 
-def _describe_monitoring(privacy: policy_pb.PrivacyPolicy, language: Language) -> Iterator[str]:
+def _describe_monitoring(privacy: pb.PrivacyPolicy, language: Language) -> Iterator[str]:
     yield language.gettext(
         "The system tracks your location while you're online. It records your shifts, locations, responses to "
         "offers, jobs, pay and ratings."
@@ -185,7 +183,7 @@ def _describe_monitoring(privacy: policy_pb.PrivacyPolicy, language: Language) -
 # --- Offers
 
 
-def _describe_matching(policy: policy_pb.Policy, language: Language, today: str) -> Iterator[str]:
+def _describe_matching(policy: pb.Policy, language: Language, today: str) -> Iterator[str]:
     matching = policy.matching
     weights = get_policy_weights(policy, today)
 
@@ -194,11 +192,11 @@ def _describe_matching(policy: policy_pb.Policy, language: Language, today: str)
         yield language.gettext(message, matcher=matching.matcher)
         return
 
-    if matching.solver == policy_pb.SOLVER_GREEDY_NEAREST:
+    if matching.solver == pb.SOLVER_GREEDY_NEAREST:
         yield language.gettext("Jobs are offered oldest first, each to the nearest free courier who can take it.")
         return
 
-    if matching.solver == policy_pb.SOLVER_ROUTE_SEARCH:
+    if matching.solver == pb.SOLVER_ROUTE_SEARCH:
         yield language.gettext(
             "The system plans routes that cover all waiting jobs, and bases its offers on those routes."
         )
@@ -211,7 +209,7 @@ def _describe_matching(policy: policy_pb.Policy, language: Language, today: str)
     )
 
     if weights.late:
-        if matching.solver == policy_pb.SOLVER_ROUTE_SEARCH:
+        if matching.solver == pb.SOLVER_ROUTE_SEARCH:
             message = N_("Each stop that would be late adds {seconds} seconds to the cost.")
         else:
             message = N_(
@@ -229,7 +227,7 @@ def describe_cost_term(name: str, weights: Weights, language: Language) -> str:
     return language.gettext(COST_TERMS[name].rule, seconds=quantities.format_number(seconds, language))
 
 
-def _describe_pickup_limits(matching: policy_pb.MatchingPolicy, language: Language) -> Iterator[str]:
+def _describe_pickup_limits(matching: pb.MatchingPolicy, language: Language) -> Iterator[str]:
     if has_pickup_limits(matching):
         message = N_(
             "When at least {count} couriers are working, you won't be offered a distant pickup if, based on the "
@@ -238,9 +236,9 @@ def _describe_pickup_limits(matching: policy_pb.MatchingPolicy, language: Langua
         yield language.gettext(message, count=matching.adaptive_reach.min_couriers)
 
 
-def describe_cost_rules(policy: policy_pb.Policy, language: Language = ENGLISH, today: str = "") -> list[str]:
+def describe_cost_rules(policy: pb.Policy, language: Language = ENGLISH, today: str = "") -> list[str]:
     """Describe the matching costs that the short notice omits, and the conditions under which cost terms apply."""
-    if policy.matching.matcher or policy.matching.solver == policy_pb.SOLVER_GREEDY_NEAREST:
+    if policy.matching.matcher or policy.matching.solver == pb.SOLVER_GREEDY_NEAREST:
         return []
 
     weights = get_policy_weights(policy, today)
@@ -291,12 +289,12 @@ def describe_cost_rules(policy: policy_pb.Policy, language: Language = ENGLISH, 
     return sentences
 
 
-def _describe_declining(policy: policy_pb.Policy, language: Language) -> Iterator[str]:
+def _describe_declining(policy: pb.Policy, language: Language) -> Iterator[str]:
     yield language.gettext(
         "You have {time} to respond to an offer.", time=_format_duration(policy.offers.time_to_answer, language)
     )
 
-    if any(rule.cause == policy_pb.STANDING_CAUSE_DECLINED_SHARE_ABOVE for rule in policy.standing.rules):
+    if any(rule.cause == pb.STANDING_CAUSE_DECLINED_SHARE_ABOVE for rule in policy.standing.rules):
         yield language.gettext("Declining offers can affect your account status.")
     else:
         yield language.gettext("Declining an offer doesn't affect your account status.")
@@ -309,7 +307,7 @@ def _describe_declining(policy: policy_pb.Policy, language: Language) -> Iterato
         )
 
 
-def describe_offer_rules(policy: policy_pb.Policy, language: Language = ENGLISH) -> list[str]:
+def describe_offer_rules(policy: pb.Policy, language: Language = ENGLISH) -> list[str]:
     """Describe the offer rules that the short notice omits: waves, repeat offers and queue zones."""
     offers = policy.offers
     queues = policy.queues
@@ -364,9 +362,9 @@ def describe_offer_rules(policy: policy_pb.Policy, language: Language = ENGLISH)
 # --- Pay
 
 
-def _describe_tariff(tariff: policy_pb.Tariff, policy: policy_pb.Policy, language: Language) -> Iterator[str]:
+def _describe_tariff(tariff: pb.Tariff, policy: pb.Policy, language: Language) -> Iterator[str]:
     currency = policy.currency_code
-    kind = language.gettext(format_choice(types_pb.JobKind, tariff.kind))
+    kind = language.gettext(format_choice(pb.JobKind, tariff.kind))
 
     if tariff.name or is_timed(tariff):
         yield _describe_times(tariff, kind, language)
@@ -409,7 +407,7 @@ def _describe_tariff(tariff: policy_pb.Tariff, policy: policy_pb.Policy, languag
             )
 
 
-def _describe_rates(tariff: policy_pb.Tariff, currency: str, language: Language) -> str:
+def _describe_rates(tariff: pb.Tariff, currency: str, language: Language) -> str:
     parts = []
     for name, term in TRIP_TERMS.items():
         if rate := getattr(tariff, name):
@@ -424,7 +422,7 @@ def _describe_rates(tariff: policy_pb.Tariff, currency: str, language: Language)
     return rates
 
 
-def _describe_times(tariff: policy_pb.Tariff, kind: str, language: Language) -> str:
+def _describe_times(tariff: pb.Tariff, kind: str, language: Language) -> str:
     """Describe when a named or timed tariff applies."""
     days = [language.date(date.fromisocalendar(2001, 1, weekday), "EEEE") for weekday in tariff.weekdays]
     days += [language.date(date.fromisoformat(day)) for day in tariff.holidays]
@@ -440,17 +438,17 @@ def _describe_times(tariff: policy_pb.Tariff, kind: str, language: Language) -> 
     )
 
 
-def _describe_waiting_start(tariff: policy_pb.Tariff, language: Language) -> str:
+def _describe_waiting_start(tariff: pb.Tariff, language: Language) -> str:
     message = N_("after {time}") if duration_us(tariff.waiting_free) else N_("when you arrive")
     return language.gettext(message, time=_format_duration(tariff.waiting_free, language))
 
 
-def describe_pay_rules(policy: policy_pb.Policy, language: Language = ENGLISH, *, is_mixed: bool = False) -> list[str]:
+def describe_pay_rules(policy: pb.Policy, language: Language = ENGLISH, *, is_mixed: bool = False) -> list[str]:
     """Describe the pay rules that the short notice omits: expenses, surge and what counts as waiting."""
     sentences = [
         language.gettext(
             "You can claim up to {amount} per job in {kind} expenses.",
-            kind=language.gettext(format_choice(job_pb.ExpenseKind, row.kind)),
+            kind=language.gettext(format_choice(pb.ExpenseKind, row.kind)),
             amount=format_amount(row.most_minor_units, policy.currency_code, language),
         )
         for row in policy.expenses
@@ -475,12 +473,12 @@ def describe_pay_rules(policy: policy_pb.Policy, language: Language = ENGLISH, *
     return sentences
 
 
-def _list_zone_prices(tariff: policy_pb.Tariff, language: Language, *, flat: bool) -> list[tuple[int, str]]:
+def _list_zone_prices(tariff: pb.Tariff, language: Language, *, flat: bool) -> list[tuple[int, str]]:
     rows = (row for row in tariff.zone_prices if row.flat == flat)
     return [(row.amount, reasons.format_reason(explain_zone_price(row), language)) for row in rows]
 
 
-def _list_extras(tariff: policy_pb.Tariff, language: Language) -> list[tuple[int, str]]:
+def _list_extras(tariff: pb.Tariff, language: Language) -> list[tuple[int, str]]:
     """Return (amount, condition) for each surcharge and distance band."""
     extras = _list_zone_prices(tariff, language, flat=False)
     extras += [
@@ -496,26 +494,26 @@ def _list_extras(tariff: policy_pb.Tariff, language: Language) -> list[tuple[int
 
 _CONDITIONS = require_exhaustive(
     {
-        policy_pb.STANDING_CAUSE_SCORE_BELOW: N_("your score is clearly below {limit} after {count} or more ratings"),
-        policy_pb.STANDING_CAUSE_RELEASED_SHARE_ABOVE: N_(
+        pb.STANDING_CAUSE_SCORE_BELOW: N_("your score is clearly below {limit} after {count} or more ratings"),
+        pb.STANDING_CAUSE_RELEASED_SHARE_ABOVE: N_(
             "you've accepted {count} or more jobs and given up more than {share} of them before pickup"
         ),
-        policy_pb.STANDING_CAUSE_SAFETY_REPORTS: N_(
+        pb.STANDING_CAUSE_SAFETY_REPORTS: N_(
             "safety reports about you add up to {reports} (some reports count for less than others)"
         ),
-        policy_pb.STANDING_CAUSE_DECLINED_SHARE_ABOVE: N_(
+        pb.STANDING_CAUSE_DECLINED_SHARE_ABOVE: N_(
             "you've responded to {count} or more offers and declined more than {share} of them"
         ),
     },
-    get_enum_numbers(policy_pb.StandingCause),
+    get_enum_numbers(pb.StandingCause),
     "standing rule conditions in the courier notice",
 )
 
 
-def describe_standing_rules(policy: policy_pb.Policy, language: Language = ENGLISH) -> list[str]:
+def describe_standing_rules(policy: pb.Policy, language: Language = ENGLISH) -> list[str]:
     """Describe each standing rule's threshold and consequence, followed by the margin of error for any score rule."""
     sentences = [_describe_standing_rule(rule, language) for rule in policy.standing.rules]
-    if all(rule.cause != policy_pb.STANDING_CAUSE_SCORE_BELOW for rule in policy.standing.rules):
+    if all(rule.cause != pb.STANDING_CAUSE_SCORE_BELOW for rule in policy.standing.rules):
         return sentences
 
     message = N_(
@@ -527,7 +525,7 @@ def describe_standing_rules(policy: policy_pb.Policy, language: Language = ENGLI
     return [*sentences, language.gettext(message, few=few, many=many)]
 
 
-def _describe_standing_rule(rule: policy_pb.StandingRule, language: Language) -> str:
+def _describe_standing_rule(rule: pb.StandingRule, language: Language) -> str:
     count = max(rule.min_count, 1)
     condition = language.gettext(
         _CONDITIONS[rule.cause],
@@ -537,7 +535,7 @@ def _describe_standing_rule(rule: policy_pb.StandingRule, language: Language) ->
         count=language.number(count),
     )
 
-    if rule.level == policy_pb.STANDING_LEVEL_WATCH:
+    if rule.level == pb.STANDING_LEVEL_WATCH:
         return language.gettext("If {condition}, your account will be put on watch.", condition=condition)
     return language.gettext("If {condition}, a person will review your account.", condition=condition)
 
@@ -545,7 +543,7 @@ def _describe_standing_rule(rule: policy_pb.StandingRule, language: Language) ->
 # --- Remedies
 
 
-def _describe_contesting(policy: policy_pb.Policy, language: Language) -> Iterator[str]:
+def _describe_contesting(policy: pb.Policy, language: Language) -> Iterator[str]:
     yield language.gettext(
         "You have {time} to appeal a decision. Open it from your list of decisions and explain what's wrong.",
         time=_format_duration(policy.standing.contest_within, language),
@@ -562,7 +560,7 @@ def _describe_notice_period(period: Duration, language: Language) -> str:
     return language.gettext(message, time=_format_duration(period, language))
 
 
-def _describe_contacts(notice: policy_pb.NoticePolicy, language: Language) -> Iterator[str]:
+def _describe_contacts(notice: pb.NoticePolicy, language: Language) -> Iterator[str]:
     if name := notice.operator_name.strip(" ."):
         yield language.gettext("The operator is {name}.", name=name)
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dispatcher.core.messages import load_comments
 from dispatcher.explain.notice import build_short_notice, describe_cost_rules, describe_offer_rules, describe_pay_rules
 from dispatcher.policy.document import Parameter, list_parameters
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
 
-def format_policy_document(policy: policy_pb.Policy) -> str:
+def format_policy_document(policy: pb.Policy) -> str:
     """Render the whole policy as a Markdown document for everyone it affects."""
     lines = [f"# Policy {policy.name!r}, version {policy.version}", "", policy.description or "(no description)", ""]
 
@@ -39,7 +39,7 @@ def format_policy_document(policy: policy_pb.Policy) -> str:
     return "\n".join(lines)
 
 
-def _group_by_section(policy: policy_pb.Policy) -> dict[str, list[Parameter]]:
+def _group_by_section(policy: pb.Policy) -> dict[str, list[Parameter]]:
     sections: dict[str, list[Parameter]] = {}
     for row in list_parameters(policy):
         section = "general"
@@ -49,7 +49,7 @@ def _group_by_section(policy: policy_pb.Policy) -> dict[str, list[Parameter]]:
     return sections
 
 
-def _get_message_name(policy: policy_pb.Policy, section: str) -> str:
+def _get_message_name(policy: pb.Policy, section: str) -> str:
     field = policy.DESCRIPTOR.fields_by_name.get(section)
     if field is None or field.message_type is None:
         return ""

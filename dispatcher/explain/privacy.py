@@ -13,11 +13,7 @@ from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.market.job_model.lifecycle import HELD, OFFERED, QUEUED, get_state_without_offer
 from dispatcher.market.job_model.stops import FIRST, LAST, is_returning
 from dispatcher.market.shared.reservations import RESERVED, is_reserved
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # Decimal places kept in rounded coordinates. This is about 100 m, enough to identify a block but not an address.
 BLOCK_DIGITS = 3
@@ -63,7 +59,7 @@ PUBLIC_REASON_MASK = FieldMask(paths=["gates", "binding_gate", "couriers_conside
 PUBLIC_INPUTS = frozenset({"couriers_considered", "couriers_eligible"})
 
 
-def redact_decision_for_person(decision: transparency_pb.Decision) -> transparency_pb.Decision:
+def redact_decision_for_person(decision: pb.Decision) -> pb.Decision:
     """Redact other people's IDs and addresses from a decision so that it can be shown to the person it affects."""
     if decision.HasField("rating"):
         decision.rating.ClearField("rater_id")
@@ -73,13 +69,13 @@ def redact_decision_for_person(decision: transparency_pb.Decision) -> transparen
     return decision
 
 
-def build_public_decision(decision: transparency_pb.Decision) -> transparency_pb.Decision:
+def build_public_decision(decision: pb.Decision) -> pb.Decision:
     """Return a public version of an offer decision, for people it does not affect.
 
     The result includes the rule and courier counts, but no people, places, amounts or exact times. Costs are omitted
     too, because a client could place a few jobs and use the costs to triangulate the candidate couriers.
     """
-    public = transparency_pb.Decision(
+    public = pb.Decision(
         decision_id=decision.decision_id,
         kind=decision.kind,
         decider=decision.decider,
@@ -93,7 +89,7 @@ def build_public_decision(decision: transparency_pb.Decision) -> transparency_pb
     return public
 
 
-def holds_job(courier_id: str, job: job_pb.Job | None) -> bool:
+def holds_job(courier_id: str, job: pb.Job | None) -> bool:
     """Return whether a courier is working on a job or has reserved it. Only then may they see its addresses."""
     if job is None:
         return False
@@ -102,7 +98,7 @@ def holds_job(courier_id: str, job: job_pb.Job | None) -> bool:
     return job.reservation.courier_id == courier_id and is_reserved(job)
 
 
-def redact_job_for_courier(job: job_pb.Job, courier_id: str, *, is_held: bool) -> None:
+def redact_job_for_courier(job: pb.Job, courier_id: str, *, is_held: bool) -> None:
     """Redact a job in place for a courier. Callers must also call ``redact_change_for_courier``.
 
     A courier sees the job's content only while it is in progress, and never sees the client's ID.
@@ -119,7 +115,7 @@ def redact_job_for_courier(job: job_pb.Job, courier_id: str, *, is_held: bool) -
         _clear(job, *_CONTENT_FIELDS)
 
     for stop in job.stops:
-        is_removed = stop.state == job_pb.STOP_STATE_REMOVED
+        is_removed = stop.state == pb.STOP_STATE_REMOVED
         if is_removed or not in_progress:
             stop.ClearField("details")
         if is_removed or not is_held:
@@ -130,14 +126,14 @@ def redact_job_for_courier(job: job_pb.Job, courier_id: str, *, is_held: bool) -
     elif job.paid_by_hour:
         hide_pay(job)
 
-    if job.change.state != job_pb.JOB_CHANGE_STATE_MADE and job.change.courier_id != courier_id:
+    if job.change.state != pb.JOB_CHANGE_STATE_MADE and job.change.courier_id != courier_id:
         job.ClearField("change")  # the client may never accept it, or it was sent to a previous courier
 
 
-def hide_pay(record: job_pb.Job | job_pb.JobChange) -> None:
+def hide_pay(record: pb.Job | pb.JobChange) -> None:
     """Zero a record's per-job pay for an hourly-paid courier, keeping the currency."""
-    priced_records: tuple[job_pb.Job | job_pb.JobTerms, ...]
-    if isinstance(record, job_pb.Job):
+    priced_records: tuple[pb.Job | pb.JobTerms, ...]
+    if isinstance(record, pb.Job):
         priced_records = (record,)
     else:
         priced_records = (record.before, record.after)
@@ -149,7 +145,7 @@ def hide_pay(record: job_pb.Job | job_pb.JobChange) -> None:
             priced_record.pay.total.minor_units = 0
 
 
-def redact_change_for_courier(change: job_pb.JobChange, *, is_held: bool) -> None:
+def redact_change_for_courier(change: pb.JobChange, *, is_held: bool) -> None:
     """Strip the job content from a change. The courier sees it in the job itself once the change takes effect.
 
     Unless the courier currently has the job (``is_held``), stops are also rounded to the block.
@@ -163,15 +159,15 @@ def redact_change_for_courier(change: job_pb.JobChange, *, is_held: bool) -> Non
             _round_to_block(stop.place)
 
 
-def redact_closed_offer(offer: offer_pb.Offer) -> None:
+def redact_closed_offer(offer: pb.Offer) -> None:
     """Round an offer's pickups to the block. A courier needs a shop's address only while the offer is open."""
     for job in offer.jobs:
         _round_to_block(job.pickup)
 
 
-def redact_rating_for_courier(rating: rating_pb.Rating) -> None:
+def redact_rating_for_courier(rating: pb.Rating) -> None:
     """Clear the client's ID from a rating."""
-    rating.ClearField("rater_id" if rating.rater == job_pb.ACTOR_CLIENT else "rated_id")
+    rating.ClearField("rater_id" if rating.rater == pb.ACTOR_CLIENT else "rated_id")
 
 
 def _clear(record: Message, *names: str) -> None:
@@ -179,7 +175,7 @@ def _clear(record: Message, *names: str) -> None:
         record.ClearField(name)
 
 
-def redact_job_for_client(job: job_pb.Job) -> None:
+def redact_job_for_client(job: pb.Job) -> None:
     """Redact courier data from a job in place for a client. Callers must also call ``redact_change_for_client``.
 
     Couriers may be at home when they accept, so a client could triangulate their home from a few pickup distances.
@@ -199,7 +195,7 @@ def redact_job_for_client(job: job_pb.Job) -> None:
     _hide_details_of_offer(job)
 
 
-def redact_change_for_client(change: job_pb.JobChange) -> None:
+def redact_change_for_client(change: pb.JobChange) -> None:
     """Round a change's ETAs to the minute, because exact times would reveal how far away the courier is."""
     for stop in change.plan:
         stop.expected_time.CopyFrom(round_to_minute(stop.expected_time))
@@ -209,14 +205,14 @@ def redact_change_for_client(change: job_pb.JobChange) -> None:
             terms.expected_dropoff_time.CopyFrom(round_to_minute(terms.expected_dropoff_time))
 
 
-def _hide_details_of_offer(job: job_pb.Job) -> None:
+def _hide_details_of_offer(job: pb.Job) -> None:
     """Hide unaccepted offers and who has reserved the job, and round the pickup ETA.
 
     An offer would reveal that a courier is nearby, and a gap in sequence numbers would reveal that there was an offer.
     """
     if job.HasField("reservation"):
         if job.reservation.state in RESERVED:
-            job.reservation.CopyFrom(job_pb.Reservation(state=job.reservation.state))
+            job.reservation.CopyFrom(pb.Reservation(state=job.reservation.state))
         else:
             job.ClearField("reservation")
 
@@ -231,7 +227,7 @@ def _hide_details_of_offer(job: job_pb.Job) -> None:
         job.announced_pickup_time.CopyFrom(round_to_minute(job.announced_pickup_time))
 
 
-def expand_state_filter(states: Collection[job_pb.JobState.ValueType]) -> list[job_pb.JobState.ValueType]:
+def expand_state_filter(states: Collection[pb.JobState.ValueType]) -> list[pb.JobState.ValueType]:
     """Expand a client's or vendor's state filter so that QUEUED and OFFERED are treated as a single state."""
     if QUEUED in states or OFFERED in states:
         return [*states, QUEUED, OFFERED]
@@ -244,9 +240,9 @@ def round_to_minute(time: Timestamp) -> Timestamp:
     return timestamp(steps * ANNOUNCED_STEP_US)
 
 
-def copy_job_for_vendor(job: job_pb.Job) -> job_pb.Job:
+def copy_job_for_vendor(job: pb.Job) -> pb.Job:
     """Return a vendor's view of a job, which includes the goods, pickup and progress but not the client or prices."""
-    copy = job_pb.Job()
+    copy = pb.Job()
     VENDOR_JOB_MASK.MergeMessage(job, copy)
     _VENDOR_PICKUP_MASK.MergeMessage(job.stops[FIRST], copy.stops.add())
     if is_returning(job):
@@ -256,21 +252,21 @@ def copy_job_for_vendor(job: job_pb.Job) -> job_pb.Job:
     return copy
 
 
-def _round_to_block(place: types_pb.Place) -> None:
+def _round_to_block(place: pb.Place) -> None:
     """Clear a place's address and round its position."""
     place.ClearField("label")
     place.position.latitude = round(place.position.latitude, BLOCK_DIGITS)
     place.position.longitude = round(place.position.longitude, BLOCK_DIGITS)
 
 
-def copy_offer_for_courier(offer: offer_pb.Offer) -> offer_pb.Offer:
+def copy_offer_for_courier(offer: pb.Offer) -> pb.Offer:
     """Return a copy of an offer with other couriers, their jobs and ride pickup addresses hidden.
 
     Delivery pickups are kept, because the shop or restaurant matters when deciding whether to accept.
     """
     offer = copy_message(offer)
     for job in offer.jobs:
-        if job.kind == types_pb.JOB_KIND_RIDE:
+        if job.kind == pb.JOB_KIND_RIDE:
             _round_to_block(job.pickup)
 
     offer.ClearField("wave_offer_ids")

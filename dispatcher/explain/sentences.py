@@ -18,22 +18,12 @@ from dispatcher.languages.reasons import format_reason, format_record_reason
 from dispatcher.ledger.wages import compute_worked_s
 from dispatcher.market.ratings.standing import describe_standing_rule
 from dispatcher.market.state.couriers import format_document_kind
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.months_pb2 import Shift
+from gig.v1 import pb
 
 # The consequences of an automatic change in standing.
 _CONSEQUENCES = {
-    policy_pb.STANDING_LEVEL_WATCH: N_("Nothing else changes for you."),
-    policy_pb.STANDING_LEVEL_UNDER_REVIEW: N_(
-        "A person will review your account. Nothing else changes until they decide."
-    ),
+    pb.STANDING_LEVEL_WATCH: N_("Nothing else changes for you."),
+    pb.STANDING_LEVEL_UNDER_REVIEW: N_("A person will review your account. Nothing else changes until they decide."),
 }
 
 OFFER_BY_OPERATOR = N_("An operator chose you for this job. You can see why in their decision {decision_id}.")
@@ -46,101 +36,91 @@ NO_CONSEQUENCE = N_("This doesn't affect you in any other way.")
 # Reasons why the market released a reserved job to other couriers.
 RESERVATION_ENDS = require_exhaustive(
     {
-        events_pb.RESERVATION_END_NOT_CONFIRMED: N_("you didn't confirm it in time"),
-        events_pb.RESERVATION_END_OFFLINE: N_("you went offline after confirming it"),
-        events_pb.RESERVATION_END_TOO_FAR: N_("you would have been late for the pickup"),
-        events_pb.RESERVATION_END_UNABLE: N_("it doesn't match your current shift, vehicle or skills"),
-        events_pb.RESERVATION_END_MAY_NOT_WORK: N_("your account is restricted or not approved"),
+        pb.RESERVATION_END_NOT_CONFIRMED: N_("you didn't confirm it in time"),
+        pb.RESERVATION_END_OFFLINE: N_("you went offline after confirming it"),
+        pb.RESERVATION_END_TOO_FAR: N_("you would have been late for the pickup"),
+        pb.RESERVATION_END_UNABLE: N_("it doesn't match your current shift, vehicle or skills"),
+        pb.RESERVATION_END_MAY_NOT_WORK: N_("your account is restricted or not approved"),
     },
-    get_enum_numbers(events_pb.ReservationEnd),
+    get_enum_numbers(pb.ReservationEnd),
     "reasons for which the market ends reservations",
     without={
-        events_pb.RESERVATION_END_GIVEN_BACK,
-        events_pb.RESERVATION_END_CANCELLED,
-        events_pb.RESERVATION_END_CHANGED,
-        events_pb.RESERVATION_END_UNASSIGNED,
+        pb.RESERVATION_END_GIVEN_BACK,
+        pb.RESERVATION_END_CANCELLED,
+        pb.RESERVATION_END_CHANGED,
+        pb.RESERVATION_END_UNASSIGNED,
     },
 )
 
 # A one-sentence description of each kind of intervention.
 INTERVENTIONS = require_exhaustive(
     {
-        transparency_pb.INTERVENTION_KIND_CANCEL_JOB: N_("An operator cancelled job {jobs}."),
-        transparency_pb.INTERVENTION_KIND_SEND_NOTICE: N_("An operator sent you a message: “{notice}”."),
-        transparency_pb.INTERVENTION_KIND_ASSIGN_JOB: N_("An operator chose the courier for job {jobs}."),
-        transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB: N_("An operator returned job {jobs} to the queue."),
-        transparency_pb.INTERVENTION_KIND_REASSIGN_JOB: N_("An operator gave job {jobs} to another courier."),
-        transparency_pb.INTERVENTION_KIND_RETRY_MATCHING: N_(
-            "An operator restarted the search for a courier for job {jobs}."
-        ),
-        transparency_pb.INTERVENTION_KIND_CHANGE_STOP: N_("An operator corrected {stop} for job {jobs}."),
-        transparency_pb.INTERVENTION_KIND_EDIT_JOB: N_("An operator edited job {jobs}."),
-        transparency_pb.INTERVENTION_KIND_COMPLETE_JOB: N_("An operator marked job {jobs} as completed."),
-        transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT: N_("An operator accepted a delayed report for job {jobs}."),
-        transparency_pb.INTERVENTION_KIND_REFUSE_REPORT: N_("An operator rejected a delayed report for job {jobs}."),
-        transparency_pb.INTERVENTION_KIND_RECORD_STEP: N_("An operator recorded progress on job {jobs} at {stop}."),
-        transparency_pb.INTERVENTION_KIND_REQUEUE_JOB: N_(
-            "An operator put job {jobs} back in the queue after it expired."
-        ),
-        transparency_pb.INTERVENTION_KIND_HAND_OVER_JOB: N_(
-            "An operator gave job {jobs} to another courier after pickup."
-        ),
-        transparency_pb.INTERVENTION_KIND_HAND_OVER_ROUTE: N_("An operator gave your route to another courier."),
-        transparency_pb.INTERVENTION_KIND_MARK_RESOLVED: N_(
-            "An operator marked a problem with job {jobs} as resolved."
-        ),
-        transparency_pb.INTERVENTION_KIND_END_SHIFT: N_("An operator ended your shift."),
-        transparency_pb.INTERVENTION_KIND_ADJUST_PAY: N_("An operator adjusted your pay."),
-        transparency_pb.INTERVENTION_KIND_CORRECT_SHIFT: N_("An operator corrected your timesheet."),
-        transparency_pb.INTERVENTION_KIND_REFUND: N_("An operator refunded job {jobs}."),
-        transparency_pb.INTERVENTION_KIND_CORRECT_CASH: N_(
+        pb.INTERVENTION_KIND_CANCEL_JOB: N_("An operator cancelled job {jobs}."),
+        pb.INTERVENTION_KIND_SEND_NOTICE: N_("An operator sent you a message: “{notice}”."),
+        pb.INTERVENTION_KIND_ASSIGN_JOB: N_("An operator chose the courier for job {jobs}."),
+        pb.INTERVENTION_KIND_UNASSIGN_JOB: N_("An operator returned job {jobs} to the queue."),
+        pb.INTERVENTION_KIND_REASSIGN_JOB: N_("An operator gave job {jobs} to another courier."),
+        pb.INTERVENTION_KIND_RETRY_MATCHING: N_("An operator restarted the search for a courier for job {jobs}."),
+        pb.INTERVENTION_KIND_CHANGE_STOP: N_("An operator corrected {stop} for job {jobs}."),
+        pb.INTERVENTION_KIND_EDIT_JOB: N_("An operator edited job {jobs}."),
+        pb.INTERVENTION_KIND_COMPLETE_JOB: N_("An operator marked job {jobs} as completed."),
+        pb.INTERVENTION_KIND_ACCEPT_REPORT: N_("An operator accepted a delayed report for job {jobs}."),
+        pb.INTERVENTION_KIND_REFUSE_REPORT: N_("An operator rejected a delayed report for job {jobs}."),
+        pb.INTERVENTION_KIND_RECORD_STEP: N_("An operator recorded progress on job {jobs} at {stop}."),
+        pb.INTERVENTION_KIND_REQUEUE_JOB: N_("An operator put job {jobs} back in the queue after it expired."),
+        pb.INTERVENTION_KIND_HAND_OVER_JOB: N_("An operator gave job {jobs} to another courier after pickup."),
+        pb.INTERVENTION_KIND_HAND_OVER_ROUTE: N_("An operator gave your route to another courier."),
+        pb.INTERVENTION_KIND_MARK_RESOLVED: N_("An operator marked a problem with job {jobs} as resolved."),
+        pb.INTERVENTION_KIND_END_SHIFT: N_("An operator ended your shift."),
+        pb.INTERVENTION_KIND_ADJUST_PAY: N_("An operator adjusted your pay."),
+        pb.INTERVENTION_KIND_CORRECT_SHIFT: N_("An operator corrected your timesheet."),
+        pb.INTERVENTION_KIND_REFUND: N_("An operator refunded job {jobs}."),
+        pb.INTERVENTION_KIND_CORRECT_CASH: N_(
             "An operator corrected the cash collected for job {jobs} from {earlier_cash} to {cash}."
         ),
-        transparency_pb.INTERVENTION_KIND_CORRECT_FARE: N_(
+        pb.INTERVENTION_KIND_CORRECT_FARE: N_(
             "An operator corrected the fare for job {jobs} from {earlier_fare} to {fare}."
         ),
-        transparency_pb.INTERVENTION_KIND_ADD_CHARGE: N_("An operator added a charge to job {jobs}."),
-        transparency_pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY: N_(
+        pb.INTERVENTION_KIND_ADD_CHARGE: N_("An operator added a charge to job {jobs}."),
+        pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY: N_(
             "Job {jobs} wasn't delivered, so an operator reversed its fare and pay and placed a new job."
         ),
-        transparency_pb.INTERVENTION_KIND_SETTLE_ACCOUNT: N_(
+        pb.INTERVENTION_KIND_SETTLE_ACCOUNT: N_(
             "An operator recorded a payment of {amount} on your account (reference: {reference})."
         ),
-        transparency_pb.INTERVENTION_KIND_RELEASE_ACCOUNT: N_("An operator wrote off {amount} of your balance."),
-        transparency_pb.INTERVENTION_KIND_NET_ACCOUNTS: N_("An operator offset {amount} between your accounts."),
-        transparency_pb.INTERVENTION_KIND_REVERSE_ENTRY: N_("An operator reversed a transaction of {amount}."),
-        transparency_pb.INTERVENTION_KIND_ADMIT_COURIER: N_("An operator approved you as a courier."),
-        transparency_pb.INTERVENTION_KIND_SUSPEND_ADMISSION: N_(
+        pb.INTERVENTION_KIND_RELEASE_ACCOUNT: N_("An operator wrote off {amount} of your balance."),
+        pb.INTERVENTION_KIND_NET_ACCOUNTS: N_("An operator offset {amount} between your accounts."),
+        pb.INTERVENTION_KIND_REVERSE_ENTRY: N_("An operator reversed a transaction of {amount}."),
+        pb.INTERVENTION_KIND_ADMIT_COURIER: N_("An operator approved you as a courier."),
+        pb.INTERVENTION_KIND_SUSPEND_ADMISSION: N_(
             "An operator asked a reviewer to decide whether you can keep working."
         ),
-        transparency_pb.INTERVENTION_KIND_SET_CLIENT_LIMITS: N_(
-            "An operator changed the limits on your client account."
-        ),
-        transparency_pb.INTERVENTION_KIND_SET_CLIENT_TARIFF: N_("An operator changed your rates for new jobs."),
-        transparency_pb.INTERVENTION_KIND_PIN_SERIES: N_("An operator assigned you to a recurring order."),
-        transparency_pb.INTERVENTION_KIND_UNPIN_SERIES: N_("An operator took you off a recurring order."),
-        transparency_pb.INTERVENTION_KIND_PAUSE_INTAKE: N_("An operator paused new pickups in {zone}."),
-        transparency_pb.INTERVENTION_KIND_RESUME_INTAKE: N_("An operator resumed new pickups in {zone}."),
+        pb.INTERVENTION_KIND_SET_CLIENT_LIMITS: N_("An operator changed the limits on your client account."),
+        pb.INTERVENTION_KIND_SET_CLIENT_TARIFF: N_("An operator changed your rates for new jobs."),
+        pb.INTERVENTION_KIND_PIN_SERIES: N_("An operator assigned you to a recurring order."),
+        pb.INTERVENTION_KIND_UNPIN_SERIES: N_("An operator took you off a recurring order."),
+        pb.INTERVENTION_KIND_PAUSE_INTAKE: N_("An operator paused new pickups in {zone}."),
+        pb.INTERVENTION_KIND_RESUME_INTAKE: N_("An operator resumed new pickups in {zone}."),
     },
-    get_enum_numbers(transparency_pb.InterventionKind),
+    get_enum_numbers(pb.InterventionKind),
     "sentences about interventions of operators",
 )
 
 # Recorded steps that change what the courier does next, keyed by (step, whether there is a new address).
 _FOLLOW_UP_STEPS = {
-    (courier_pb.PROGRESS_STEP_TRY_AGAIN, False): N_("An operator arranged a second delivery attempt for job {jobs}."),
-    (courier_pb.PROGRESS_STEP_TRY_AGAIN, True): N_("An operator redirected job {jobs} to a different address."),
-    (courier_pb.PROGRESS_STEP_RETURN, False): N_("An operator arranged a return for job {jobs}."),
-    (courier_pb.PROGRESS_STEP_RETURN, True): N_("An operator arranged a return to a different address for job {jobs}."),
-    (courier_pb.PROGRESS_STEP_FAILED, False): N_("An operator ended job {jobs} without having the goods returned."),
+    (pb.PROGRESS_STEP_TRY_AGAIN, False): N_("An operator arranged a second delivery attempt for job {jobs}."),
+    (pb.PROGRESS_STEP_TRY_AGAIN, True): N_("An operator redirected job {jobs} to a different address."),
+    (pb.PROGRESS_STEP_RETURN, False): N_("An operator arranged a return for job {jobs}."),
+    (pb.PROGRESS_STEP_RETURN, True): N_("An operator arranged a return to a different address for job {jobs}."),
+    (pb.PROGRESS_STEP_FAILED, False): N_("An operator ended job {jobs} without having the goods returned."),
 }
 
 _STOP_NAMES = {
-    job_pb.STOP_PURPOSE_PICKUP: N_("the pickup"),
-    job_pb.STOP_PURPOSE_DROPOFF: N_("the drop-off"),
-    job_pb.STOP_PURPOSE_SECOND_ATTEMPT: N_("the second attempt"),
-    job_pb.STOP_PURPOSE_RETURN: N_("the return"),
-    job_pb.STOP_PURPOSE_HANDOVER: N_("the handover"),
+    pb.STOP_PURPOSE_PICKUP: N_("the pickup"),
+    pb.STOP_PURPOSE_DROPOFF: N_("the drop-off"),
+    pb.STOP_PURPOSE_SECOND_ATTEMPT: N_("the second attempt"),
+    pb.STOP_PURPOSE_RETURN: N_("the return"),
+    pb.STOP_PURPOSE_HANDOVER: N_("the handover"),
 }
 
 
@@ -154,12 +134,12 @@ NEW_PAY = N_("Your new pay is {total}")
 # --- Offers
 
 
-def explain_offer(offer: offer_pb.Offer, language: Language) -> str:
+def explain_offer(offer: pb.Offer, language: Language) -> str:
     """Explain why a courier got an offer."""
     return join_sentences(_explain_choice(offer, language), _describe_next_reservation(offer, language))
 
 
-def describe_destinations(offer: offer_pb.Offer, language: Language) -> str:
+def describe_destinations(offer: pb.Offer, language: Language) -> str:
     """Describe the destinations of an offer's jobs. Return an empty string for offers logged by version 0.3.0."""
     places = dict.fromkeys(format_rough_place(job.rough_stops[-1], language) for job in offer.jobs if job.rough_stops)
     if not places:
@@ -172,7 +152,7 @@ def join_sentences(*sentences: str) -> str:
     return " ".join(filter(None, sentences))
 
 
-def _describe_next_reservation(offer: offer_pb.Offer, language: Language) -> str:
+def _describe_next_reservation(offer: pb.Offer, language: Language) -> str:
     """Return a sentence about the courier's next reserved job, if any."""
     if not offer.HasField("reserved_pickup_time"):
         return ""
@@ -180,7 +160,7 @@ def _describe_next_reservation(offer: offer_pb.Offer, language: Language) -> str
     return language.gettext("You'll still be on time for your reserved job at {time}.", time=time)
 
 
-def _explain_choice(offer: offer_pb.Offer, language: Language) -> str:
+def _explain_choice(offer: pb.Offer, language: Language) -> str:
     reason = offer.reason
     better_matches = [other for other in reason.alternatives if other.cost < reason.cost]
 
@@ -213,13 +193,13 @@ def _explain_choice(offer: offer_pb.Offer, language: Language) -> str:
     )
 
 
-def was_only_candidate(reason: offer_pb.OfferReason) -> bool:
+def was_only_candidate(reason: pb.OfferReason) -> bool:
     """Return whether nobody else could take the job. The matcher does not check couriers beyond its shortlist."""
-    has_shortlist = any(count.removed for count in reason.gates if count.gate == offer_pb.ELIGIBILITY_FILTER_NEAREST)
+    has_shortlist = any(count.removed for count in reason.gates if count.gate == pb.ELIGIBILITY_FILTER_NEAREST)
     return reason.couriers_eligible <= 1 and not has_shortlist
 
 
-def explain_reservation_end(body: events_pb.ReservationEnded, language: Language = ENGLISH) -> str:
+def explain_reservation_end(body: pb.ReservationEnded, language: Language = ENGLISH) -> str:
     """Explain to a courier why their reserved job was released to other couriers."""
     cause = language.gettext(RESERVATION_ENDS[body.cause])
     if body.HasField("late_by"):
@@ -231,9 +211,7 @@ def explain_reservation_end(body: events_pb.ReservationEnded, language: Language
     return join_sentences(start, language.gettext(NO_CONSEQUENCE))
 
 
-def explain_not_offered(
-    alternative: offer_pb.Alternative, reason: offer_pb.OfferReason, language: Language = ENGLISH
-) -> str:
+def explain_not_offered(alternative: pb.Alternative, reason: pb.OfferReason, language: Language = ENGLISH) -> str:
     """Explain to an unsuccessful candidate why another courier got the offer."""
     if alternative.chosen_for_job_id:
         return language.gettext("You were matched with another job at the same time.")
@@ -265,7 +243,7 @@ def compare_costs(chosen_cost: int, own_cost: int, language: Language = ENGLISH)
 # --- Prices, surge and advice
 
 
-def explain_price(beginning: str, price: types_pb.Price, policy_version: int, language: Language = ENGLISH) -> str:
+def explain_price(beginning: str, price: pb.Price, policy_version: int, language: Language = ENGLISH) -> str:
     """Explain a price line by line. ``beginning`` is FARE, PAY, NEW_FARE or NEW_PAY."""
     currency = price.total.currency_code
     total = language.gettext(beginning, total=quantities.format_amount(price.total.minor_units, currency, language))
@@ -282,16 +260,16 @@ def describe_own_tariff(version: int, language: Language) -> str:
     return language.gettext("Your custom rates apply (version {number}).", number=version)
 
 
-def _format_line(line: types_pb.PriceLine, currency: str, language: Language) -> str:
+def _format_line(line: pb.PriceLine, currency: str, language: Language) -> str:
     text = (
         f"{quantities.format_amount(line.minor_units, currency, language)} {language.gettext(get_line_name(line.kind))}"
     )
-    if line.kind == types_pb.PRICE_LINE_KIND_BASE and line.why.code != types_pb.REASON_CODE_NAMED_TARIFF:
+    if line.kind == pb.PRICE_LINE_KIND_BASE and line.why.code != pb.REASON_CODE_NAMED_TARIFF:
         return text
     return f"{text} ({format_record_reason(line, language)})"
 
 
-def explain_surge(job_surge: job_pb.JobSurge, fare: types_pb.Price, language: Language = ENGLISH) -> str:
+def explain_surge(job_surge: pb.JobSurge, fare: pb.Price, language: Language = ENGLISH) -> str:
     """Explain to a client how surge changes the fare."""
     difference = fare.total.minor_units - job_surge.base_fare_minor_units
     if difference >= 0:
@@ -301,7 +279,7 @@ def explain_surge(job_surge: job_pb.JobSurge, fare: types_pb.Price, language: La
     amount = quantities.format_amount(abs(difference), fare.total.currency_code, language)
 
     origin = format_record_reason(job_surge, language)
-    if job_surge.why.code == types_pb.REASON_CODE_DEMAND:
+    if job_surge.why.code == pb.REASON_CODE_DEMAND:
         origin = language.gettext("supply and demand near the pickup")
 
     change = language.gettext(message, amount=amount, multiplier=f"{job_surge.multiplier_percent} %")
@@ -317,12 +295,12 @@ def _label_reason(reason: str, language: Language) -> str:
     return language.gettext("Reason: {reason}", reason=reason)
 
 
-def describe_advice(nudge: courier_pb.Nudge | None, language: Language = ENGLISH) -> str:
+def describe_advice(nudge: pb.Nudge | None, language: Language = ENGLISH) -> str:
     """Advise a courier where to wait and why. ``nudge`` is None if the market has no advice."""
     if nudge is None:
         return language.gettext("There haven't been enough jobs near you to suggest where to wait.")
 
-    if nudge.kind == courier_pb.NUDGE_KIND_MOVE:
+    if nudge.kind == pb.NUDGE_KIND_MOVE:
         message = N_(
             "You'll probably get a job soonest in an area about {minutes} min away, even allowing for travel time."
         )
@@ -343,15 +321,15 @@ def describe_advice(nudge: courier_pb.Nudge | None, language: Language = ENGLISH
     )
 
 
-def describe_nudge(nudge: courier_pb.Nudge) -> str:
+def describe_nudge(nudge: pb.Nudge) -> str:
     """Return a message telling a courier that surge is higher nearby."""
     minutes = max(round(nudge.travel_duration.seconds / 60), 1)
     return f"Surge is {nudge.multiplier_percent} % about {minutes} min away. There's no penalty for staying put."
 
 
-def explain_surge_share(pay: types_pb.Price, language: Language = ENGLISH) -> str:
+def explain_surge_share(pay: pb.Price, language: Language = ENGLISH) -> str:
     """Explain to a courier how much surge adds to the pay."""
-    line = next(line for line in pay.lines if line.kind == types_pb.PRICE_LINE_KIND_SURGE)
+    line = next(line for line in pay.lines if line.kind == pb.PRICE_LINE_KIND_SURGE)
     amount = quantities.format_amount(line.minor_units, pay.total.currency_code, language)
     rule = format_record_reason(line, language)
     return language.gettext("Surge adds {amount} to your pay: {rule}.", amount=amount, rule=rule)
@@ -360,19 +338,19 @@ def explain_surge_share(pay: types_pb.Price, language: Language = ENGLISH) -> st
 # --- Interventions
 
 ACCOUNTS = {
-    types_pb.ACCOUNT_CLIENT: N_("Account: fares."),
-    types_pb.ACCOUNT_COURIER: N_("Account: pay."),
-    types_pb.ACCOUNT_REVIEWER: N_("Account: pay for reviews."),
-    types_pb.ACCOUNT_COURIER_CASH: N_("Account: cash held by the courier."),
-    types_pb.ACCOUNT_CLIENT_CASH: N_("Account: cash held for the client."),
+    pb.ACCOUNT_CLIENT: N_("Account: fares."),
+    pb.ACCOUNT_COURIER: N_("Account: pay."),
+    pb.ACCOUNT_REVIEWER: N_("Account: pay for reviews."),
+    pb.ACCOUNT_COURIER_CASH: N_("Account: cash held by the courier."),
+    pb.ACCOUNT_CLIENT_CASH: N_("Account: cash held for the client."),
 }
 _DIRECTIONS = {
-    types_pb.PAYMENT_DIRECTION_PERSON_PAYS: N_("You owed this amount."),
-    types_pb.PAYMENT_DIRECTION_PLATFORM_PAYS: N_("You were owed this amount."),
+    pb.PAYMENT_DIRECTION_PERSON_PAYS: N_("You owed this amount."),
+    pb.PAYMENT_DIRECTION_PLATFORM_PAYS: N_("You were owed this amount."),
 }
 
 
-def explain_intervention(body: events_pb.OperatorActed, amount: int = 0, language: Language = ENGLISH) -> str:
+def explain_intervention(body: pb.OperatorActed, amount: int = 0, language: Language = ENGLISH) -> str:
     """Explain an intervention. ``amount`` is what the person receives in minor units, or negative if they pay."""
     intervention = body.intervention
     action = _describe_action(body, language)
@@ -380,7 +358,7 @@ def explain_intervention(body: events_pb.OperatorActed, amount: int = 0, languag
     if intervention.HasField("shift"):
         return join_sentences(action, *_describe_shift_correction(body, language), reason)
 
-    if intervention.kind == transparency_pb.INTERVENTION_KIND_ADJUST_PAY and intervention.job_ids:
+    if intervention.kind == pb.INTERVENTION_KIND_ADJUST_PAY and intervention.job_ids:
         action = language.gettext("An operator adjusted your pay for job {job}.", job=intervention.job_ids[0])
 
     details = []
@@ -400,13 +378,13 @@ def explain_intervention(body: events_pb.OperatorActed, amount: int = 0, languag
     return join_sentences(action, *details, reason)
 
 
-def _describe_action(body: events_pb.OperatorActed, language: Language) -> str:
+def _describe_action(body: pb.OperatorActed, language: Language) -> str:
     """Return the opening sentence of an intervention's explanation."""
     intervention = body.intervention
-    if intervention.kind == transparency_pb.INTERVENTION_KIND_ASSIGN_JOB and len(intervention.job_ids) > 1:
+    if intervention.kind == pb.INTERVENTION_KIND_ASSIGN_JOB and len(intervention.job_ids) > 1:
         return language.gettext("An operator chose the courier for {count} jobs.", count=len(intervention.job_ids))
 
-    transfer = next(iter(body.postings.transfers), types_pb.Posting())
+    transfer = next(iter(body.postings.transfers), pb.Posting())
     currency = body.postings.currency_code
     amounts = {
         "amount": abs(transfer.minor_units),
@@ -428,7 +406,7 @@ def _describe_action(body: events_pb.OperatorActed, language: Language) -> str:
     )
 
 
-def _describe_shift_correction(body: events_pb.OperatorActed, language: Language) -> list[str]:
+def _describe_shift_correction(body: pb.OperatorActed, language: Language) -> list[str]:
     """Describe a shift before and after its correction."""
     intervention = body.intervention
     language = language.in_zone(ZoneInfo(body.intervention.time_zone))
@@ -442,7 +420,7 @@ def _describe_shift_correction(body: events_pb.OperatorActed, language: Language
     return [_describe_shift(message, shift, currency, language) for shift, message in versions if shift.shift_id]
 
 
-def explain_shift(shift: Shift, currency: str, language: Language = ENGLISH) -> str:
+def explain_shift(shift: pb.Shift, currency: str, language: Language = ENGLISH) -> str:
     """Explain a finished shift to its courier, including the wages and any reason why an operator must check it."""
     message = N_("Your shift: {start} to {end}, {breaks} of breaks, {amount} gross.")
     texts = [_describe_shift(message, shift, currency, language)]
@@ -459,7 +437,7 @@ def explain_shift(shift: Shift, currency: str, language: Language = ENGLISH) -> 
     return join_sentences(*texts)
 
 
-def _describe_shift(message: str, shift: Shift, currency: str, language: Language) -> str:
+def _describe_shift(message: str, shift: pb.Shift, currency: str, language: Language) -> str:
     return language.gettext(
         message,
         start=language.moment(shift.start_time.ToDatetime(language.time_zone)),
@@ -469,13 +447,13 @@ def _describe_shift(message: str, shift: Shift, currency: str, language: Languag
     )
 
 
-def name_stop(purpose: job_pb.StopPurpose.ValueType, stop_id: int, language: Language) -> str:
+def name_stop(purpose: pb.StopPurpose.ValueType, stop_id: int, language: Language) -> str:
     """Return a label for a stop based on its purpose. Intermediate stops are labelled by ID instead."""
     message = _STOP_NAMES.get(purpose, N_("stop {number}"))
     return language.gettext(message, number=stop_id)
 
 
-def describe_expiring_documents(body: events_pb.DocumentsExpiring, zone: tzinfo) -> str:
+def describe_expiring_documents(body: pb.DocumentsExpiring, zone: tzinfo) -> str:
     """Return a message warning a courier that their documents are about to expire."""
     expiries = "; ".join(
         f"{format_document_kind(document.kind)} at {format_moment(timestamp_us(document.expire_time), zone)}"
@@ -487,9 +465,7 @@ def describe_expiring_documents(body: events_pb.DocumentsExpiring, zone: tzinfo)
 # --- Cancellations, failures and expenses
 
 
-def explain_cancellation(
-    body: events_pb.JobCancelled, amount: int, language: Language = ENGLISH, person_id: str = ""
-) -> str:
+def explain_cancellation(body: pb.JobCancelled, amount: int, language: Language = ENGLISH, person_id: str = "") -> str:
     """Explain a cancellation. ``amount`` is what the person receives in minor units, or negative if they pay."""
     start = language.gettext("The job was cancelled.")
     payment = _describe_cancellation_payment(body, amount, language, person_id)
@@ -497,7 +473,7 @@ def explain_cancellation(
 
 
 def _describe_cancellation_payment(
-    body: events_pb.JobCancelled | events_pb.JobReleased, amount: int, language: Language, person_id: str
+    body: pb.JobCancelled | pb.JobReleased, amount: int, language: Language, person_id: str
 ) -> str:
     is_unpaid = body.came_no_nearer and all(leg.holder_id != body.courier_id for leg in body.postings.legs)
     if is_unpaid and person_id == body.courier_id:
@@ -505,44 +481,42 @@ def _describe_cancellation_payment(
     return _describe_payment(body, amount, language)
 
 
-def explain_late_reservation_end(body: events_pb.ReservationEnded, amount: int, language: Language = ENGLISH) -> str:
+def explain_late_reservation_end(body: pb.ReservationEnded, amount: int, language: Language = ENGLISH) -> str:
     """Explain the fee or compensation when a reservation ends late. For ``amount``, see ``explain_cancellation``."""
     message = N_("Reserved job {job} was cancelled shortly before pickup.")
-    if body.cause == events_pb.RESERVATION_END_CHANGED:
+    if body.cause == pb.RESERVATION_END_CHANGED:
         message = N_("Job {job} was changed shortly before pickup, so it's no longer reserved.")
     return join_sentences(language.gettext(message, job=body.job_id), _describe_payment(body, amount, language))
 
 
-def explain_postponement(
-    body: events_pb.JobReleased, amount: int, language: Language = ENGLISH, person_id: str = ""
-) -> str:
+def explain_postponement(body: pb.JobReleased, amount: int, language: Language = ENGLISH, person_id: str = "") -> str:
     """Explain the fee or compensation for postponing an accepted job. For ``amount``, see ``explain_cancellation``."""
     message = N_("Job {job} was postponed after a courier accepted it, which counts as a cancellation.")
     payment = _describe_cancellation_payment(body, amount, language, person_id)
     return join_sentences(language.gettext(message, job=body.job_id), payment)
 
 
-def explain_lost_contact(body: events_pb.JobFailed, amount: int, language: Language = ENGLISH) -> str:
+def explain_lost_contact(body: pb.JobFailed, amount: int, language: Language = ENGLISH) -> str:
     """Explain a job that failed due to lost contact with its courier. For ``amount``, see ``explain_cancellation``."""
     start = language.gettext("Job {job} couldn't be completed.", job=body.job_id)
     return join_sentences(start, _describe_fault(body, language), _describe_payment(body, amount, language))
 
 
-def explain_return(body: events_pb.JobFailed, amount: int, language: Language = ENGLISH) -> str:
+def explain_return(body: pb.JobFailed, amount: int, language: Language = ENGLISH) -> str:
     """Explain that a job's goods were returned. For ``amount``, see ``explain_cancellation``."""
     message = N_("The goods for job {job} were returned because nobody answered the door. The return trip is charged.")
-    if body.why.code not in (types_pb.REASON_CODE_UNSPECIFIED, types_pb.REASON_CODE_NOBODY_THERE):
+    if body.why.code not in (pb.REASON_CODE_UNSPECIFIED, pb.REASON_CODE_NOBODY_THERE):
         message = N_("The goods for job {job} weren't delivered and were returned.")
     return join_sentences(language.gettext(message, job=body.job_id), _describe_payment(body, amount, language))
 
 
-def explain_partial_job(body: events_pb.JobFailed, person_id: str, amount: int, language: Language = ENGLISH) -> str:
+def explain_partial_job(body: pb.JobFailed, person_id: str, amount: int, language: Language = ENGLISH) -> str:
     """Explain a partly completed job, with the person's line items. For ``amount``, see ``explain_cancellation``."""
     is_courier = person_id == body.courier_id
     legs = [leg for leg in body.postings.legs if leg.holder_id == person_id]
     sentences = [language.gettext("Job {job} was only partly completed.", job=body.job_id)]
 
-    if any(leg.line == types_pb.PRICE_LINE_KIND_CANCELLATION for leg in legs):
+    if any(leg.line == pb.PRICE_LINE_KIND_CANCELLATION for leg in legs):
         rule = N_("If a job ends early after pickup, the minimum charge is the cancellation fee.")
     elif is_courier:
         rule = N_("Your pay stays the same.")
@@ -565,26 +539,21 @@ def explain_partial_job(body: events_pb.JobFailed, person_id: str, amount: int, 
     return join_sentences(*sentences)
 
 
-def explain_expense(body: events_pb.ExpenseAdded, amount: int, language: Language = ENGLISH) -> str:
+def explain_expense(body: pb.ExpenseAdded, amount: int, language: Language = ENGLISH) -> str:
     """Explain an expense to the client. For ``amount``, see ``explain_cancellation``."""
-    kind = language.gettext(format_choice(job_pb.ExpenseKind, body.expense.kind))
+    kind = language.gettext(format_choice(pb.ExpenseKind, body.expense.kind))
     start = language.gettext("The courier added an expense to job {job}: {kind}.", job=body.job_id, kind=kind)
     return join_sentences(start, _describe_payment(body, amount, language))
 
 
-def _describe_fault(body: events_pb.JobCancelled | events_pb.JobFailed, language: Language) -> str:
-    party = language.gettext(format_choice(job_pb.Fault, body.fault))
+def _describe_fault(body: pb.JobCancelled | pb.JobFailed, language: Language) -> str:
+    party = language.gettext(format_choice(pb.Fault, body.fault))
     reason = format_record_reason(body, language)
     return language.gettext("At fault: {party} ({reason}).", party=party, reason=reason)
 
 
 def _describe_payment(
-    body: events_pb.JobCancelled
-    | events_pb.JobFailed
-    | events_pb.OperatorActed
-    | events_pb.ExpenseAdded
-    | events_pb.JobReleased
-    | events_pb.ReservationEnded,
+    body: pb.JobCancelled | pb.JobFailed | pb.OperatorActed | pb.ExpenseAdded | pb.JobReleased | pb.ReservationEnded,
     amount: int,
     language: Language,
 ) -> str:
@@ -601,12 +570,12 @@ def _describe_payment(
 # --- Ratings and standing
 
 
-def explain_rating(rating: rating_pb.Rating, language: Language = ENGLISH) -> str:
+def explain_rating(rating: pb.Rating, language: Language = ENGLISH) -> str:
     """Explain to the rated person how a rating affects their score."""
     start = language.ngettext(
         "You got {count} star for job {job}.", "You got {count} stars for job {job}.", rating.stars, job=rating.job_id
     )
-    if rating.cause != policy_pb.EXCLUSION_CAUSE_UNSPECIFIED:
+    if rating.cause != pb.EXCLUSION_CAUSE_UNSPECIFIED:
         return join_sentences(start, explain_exclusion(rating, language))
 
     if abs(rating.counted_stars - rating.stars) < 0.005:  # the correction is too small to show at two decimal places
@@ -623,11 +592,11 @@ def explain_rating(rating: rating_pb.Rating, language: Language = ENGLISH) -> st
     )
 
 
-def explain_exclusion(rating: rating_pb.Rating, language: Language) -> str:
+def explain_exclusion(rating: pb.Rating, language: Language) -> str:
     """Explain why a rating is excluded from the score."""
-    if rating.cause == policy_pb.EXCLUSION_CAUSE_SAFETY_REPORT:
+    if rating.cause == pb.EXCLUSION_CAUSE_SAFETY_REPORT:
         return language.gettext("This rating won't count until someone has reviewed the safety report.")
-    is_review = rating.cause == policy_pb.EXCLUSION_CAUSE_REVIEW
+    is_review = rating.cause == pb.EXCLUSION_CAUSE_REVIEW
     reason = _quote(rating.excluded_because, language) if is_review else format_record_reason(rating, language)
     return language.gettext("This rating doesn't count: {reason}.", reason=reason)
 
@@ -636,13 +605,13 @@ def _format_stars(stars: float, language: Language) -> str:
     return quantities.format_number(stars, language, ".2f")
 
 
-def _describe_score_change(rating: rating_pb.Rating, language: Language = ENGLISH) -> str:
+def _describe_score_change(rating: pb.Rating, language: Language = ENGLISH) -> str:
     before = _format_stars(rating.score_before, language)
     after = _format_stars(rating.score_after, language)
     return language.gettext("Your score went from {before} to {after}.", before=before, after=after)
 
 
-def explain_revised_rating(body: events_pb.RatingRevised, language: Language = ENGLISH, *, counts: bool) -> str:
+def explain_revised_rating(body: pb.RatingRevised, language: Language = ENGLISH, *, counts: bool) -> str:
     """Explain a reviewer's decision on whether a rating counts."""
     if counts:
         message = N_("{person} decided that the rating for job {job} counts after all: {reason}.")
@@ -654,7 +623,7 @@ def explain_revised_rating(body: events_pb.RatingRevised, language: Language = E
     return join_sentences(verdict, _describe_score_change(body.rating, language))
 
 
-def explain_standing(change: rating_pb.StandingChange | None, language: Language = ENGLISH) -> str:
+def explain_standing(change: pb.StandingChange | None, language: Language = ENGLISH) -> str:
     """Explain a change in an account's standing. If ``change`` is None, state that the account is in good standing."""
     if change is None:
         return language.gettext("Your account is in good standing, with no restrictions.")
@@ -680,10 +649,10 @@ def explain_standing(change: rating_pb.StandingChange | None, language: Language
     return join_sentences(start, _label_reason(f"{format_record_reason(change, language)}.", language))
 
 
-def explain_contest_reply(review: transparency_pb.Review, language: Language = ENGLISH) -> str:
+def explain_contest_reply(review: pb.Review, language: Language = ENGLISH) -> str:
     """Return the reviewer's reply to a contested decision."""
     answer = _quote(review.answer, language)
-    if review.outcome == transparency_pb.REVIEW_OUTCOME_UPHELD:
+    if review.outcome == pb.REVIEW_OUTCOME_UPHELD:
         return language.gettext("The decision stands. The reviewer wrote: {answer}", answer=answer)
     return language.gettext(
         "Your appeal was successful and the decision was reversed. The reviewer wrote: {answer}", answer=answer
@@ -693,7 +662,7 @@ def explain_contest_reply(review: transparency_pb.Review, language: Language = E
 # --- Job changes requested by a client
 
 
-def explain_change_quote(change: job_pb.JobChange, language: Language = ENGLISH) -> str:
+def explain_change_quote(change: pb.JobChange, language: Language = ENGLISH) -> str:
     """Explain to the client what a change would cost and what, if anything, prevents it."""
     sentences = [
         explain_price(NEW_FARE, change.after.fare, change.policy_version, language),
@@ -706,7 +675,7 @@ def explain_change_quote(change: job_pb.JobChange, language: Language = ENGLISH)
     return join_sentences(*sentences)
 
 
-def explain_change_request(change: job_pb.JobChange, language: Language, *, by_hour: bool = False) -> str:
+def explain_change_request(change: pb.JobChange, language: Language, *, by_hour: bool = False) -> str:
     """Explain to the courier how a change affects work and pay."""
     if by_hour:
         pay = language.gettext(BY_THE_HOUR)
@@ -722,7 +691,7 @@ def explain_change_request(change: job_pb.JobChange, language: Language, *, by_h
     )
 
 
-def _describe_trip_change(change: job_pb.JobChange, language: Language) -> str:
+def _describe_trip_change(change: pb.JobChange, language: Language) -> str:
     before = _format_trip(change.before, language)
     after = _format_trip(change.after, language)
     if before == after:
@@ -730,7 +699,7 @@ def _describe_trip_change(change: job_pb.JobChange, language: Language) -> str:
     return language.gettext("The trip would change from {before} to {after}.", before=before, after=after)
 
 
-def _describe_earlier_total(before: types_pb.Price, after: types_pb.Price, language: Language) -> str:
+def _describe_earlier_total(before: pb.Price, after: pb.Price, language: Language) -> str:
     total = before.total
     if total.minor_units == after.total.minor_units:
         return language.gettext("That's the same as before.")
@@ -739,7 +708,7 @@ def _describe_earlier_total(before: types_pb.Price, after: types_pb.Price, langu
     )
 
 
-def describe_pickup_change(change: job_pb.JobChange, language: Language) -> str:
+def describe_pickup_change(change: pb.JobChange, language: Language) -> str:
     """Describe any change to the pickup's location or time. Each sentence starts with a space."""
     text = ""
     if change.pickup_moved_metres:
@@ -756,21 +725,21 @@ def describe_pickup_change(change: job_pb.JobChange, language: Language) -> str:
     return text
 
 
-def _format_trip(terms: job_pb.JobTerms, language: Language) -> str:
+def _format_trip(terms: pb.JobTerms, language: Language) -> str:
     distance = quantities.format_exact_km(terms.trip_distance_metres, language)
     duration = format_duration(duration_us(terms.trip_duration))
     return language.gettext("{distance} in {duration}", distance=distance, duration=duration)
 
 
-def explain_change_outcome(change: job_pb.JobChange, language: Language = ENGLISH) -> str:
+def explain_change_outcome(change: pb.JobChange, language: Language = ENGLISH) -> str:
     """Explain to the client the outcome of a change that the courier was asked to approve or made themselves."""
     if change.by_driver:
         sentence = language.gettext("The driver recalculated the fare at the end of ride {job}.", job=change.job_id)
         return join_sentences(sentence, explain_change_quote(change, language))
-    if change.state == job_pb.JOB_CHANGE_STATE_MADE:
+    if change.state == pb.JOB_CHANGE_STATE_MADE:
         return language.gettext("The courier accepted your change to job {job}.", job=change.job_id)
 
-    if change.state == job_pb.JOB_CHANGE_STATE_DECLINED:
+    if change.state == pb.JOB_CHANGE_STATE_DECLINED:
         message = N_("The courier declined your change to job {job}. The job stays the same.")
     else:
         message = N_("Your change to job {job} didn't go through. The job stays the same.")

@@ -11,9 +11,7 @@ from functools import lru_cache
 from dispatcher.core import money
 from dispatcher.core.formatting import format_choice, format_moment
 from dispatcher.languages import ENGLISH, N_, Language
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # A format spec that drops trailing zeros but does not round numbers with up to three decimal places.
 ALL_DIGITS = ".15g"
@@ -85,26 +83,26 @@ def format_market_time(time_us: int, language: Language) -> str:
 
 def get_line_name(kind: int) -> str:
     """Return the hyphenated English name of a price line kind."""
-    return format_choice(types_pb.PriceLineKind, kind).replace(" ", "-")
+    return format_choice(pb.PriceLineKind, kind).replace(" ", "-")
 
 
 def get_level_name(level: int) -> str:
     """Return the English name of a standing level."""
-    name = format_choice(policy_pb.StandingLevel, level)
-    return f"{name} standing" if level == policy_pb.STANDING_LEVEL_GOOD else name
+    name = format_choice(pb.StandingLevel, level)
+    return f"{name} standing" if level == pb.STANDING_LEVEL_GOOD else name
 
 
 _ESTIMATES = {
-    job_pb.TRIP_SOURCE_TABLE: N_("This trip was estimated from typical travel times, not from an actual route."),
-    job_pb.TRIP_SOURCE_STRAIGHT_LINE: N_(
+    pb.TRIP_SOURCE_TABLE: N_("This trip was estimated from typical travel times, not from an actual route."),
+    pb.TRIP_SOURCE_STRAIGHT_LINE: N_(
         "This trip was estimated from the straight-line distance, not from an actual route."
     ),
-    job_pb.TRIP_SOURCE_OFF_MAP: N_(
+    pb.TRIP_SOURCE_OFF_MAP: N_(
         "Part of this trip is outside the map, so that part was estimated from the straight-line distance."
     ),
 }
 
 
-def describe_trip_estimate(source: job_pb.TripSource.ValueType, language: Language = ENGLISH) -> str:
+def describe_trip_estimate(source: pb.TripSource.ValueType, language: Language = ENGLISH) -> str:
     """Return a note that a trip was estimated rather than routed, or an empty string if no note is needed."""
     return language.gettext(_ESTIMATES[source]) if source in _ESTIMATES else ""

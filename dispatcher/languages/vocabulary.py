@@ -7,31 +7,27 @@ from collections.abc import Iterator
 from dispatcher.core.formatting import format_choice
 from dispatcher.core.roles import Role
 from dispatcher.languages.quantities import get_level_name, get_line_name
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.filters.registry import FILTERS
 from matching.terms import COST_TERMS
 
 # The enums whose values appear in sentences.
 _ENUMS = (
-    job_pb.Fault,
-    job_pb.ExpenseKind,
-    job_pb.ProofKind,
-    types_pb.JobKind,
-    types_pb.VehicleType,
-    courier_pb.NudgeOutcome,
-    transparency_pb.ReviewKind,
-    transparency_pb.ReviewOutcome,
+    pb.Fault,
+    pb.ExpenseKind,
+    pb.ProofKind,
+    pb.JobKind,
+    pb.VehicleType,
+    pb.NudgeOutcome,
+    pb.ReviewKind,
+    pb.ReviewOutcome,
 )
 
 
 def extract(*_arguments: object, **_options: object) -> Iterator[tuple[int, str | None, object, list[str]]]:
     """Yield enum values, filter descriptions, cost terms and roles in Babel's format, for ``make messages``."""
-    words = [get_line_name(kind) for kind in types_pb.PriceLineKind.values() if kind]
-    words += [get_level_name(level) for level in policy_pb.StandingLevel.values() if level]
+    words = [get_line_name(kind) for kind in pb.PriceLineKind.values() if kind]
+    words += [get_level_name(level) for level in pb.StandingLevel.values() if level]
     for enum in _ENUMS:
         words += [format_choice(enum, value) for value in enum.values() if value]
     words += [kind.why_job_waits for kind in FILTERS.values()]

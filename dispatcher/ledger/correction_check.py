@@ -8,17 +8,13 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from dispatcher.core.events import get_posting_subjects
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 _NON_BILL_LINES = (
-    types_pb.PRICE_LINE_KIND_TIP,
-    types_pb.PRICE_LINE_KIND_EXPENSE,
-    types_pb.PRICE_LINE_KIND_REFUND,
-    types_pb.PRICE_LINE_KIND_ADJUSTMENT,
+    pb.PRICE_LINE_KIND_TIP,
+    pb.PRICE_LINE_KIND_EXPENSE,
+    pb.PRICE_LINE_KIND_REFUND,
+    pb.PRICE_LINE_KIND_ADJUSTMENT,
 )
 
 
@@ -42,34 +38,34 @@ class CorrectionCheck:
     _set_fares: dict[str, int] = field(default_factory=dict)
     _meters: dict[str, int] = field(default_factory=dict)
     # The correction from the previous event, if any. The event that follows it contains the corrected job.
-    _correction: events_pb.OperatorActed | None = None
+    _correction: pb.OperatorActed | None = None
 
     def check(self, body: Any) -> Iterator[str]:
         """Add the next event's body to the totals, and yield an error message for each incorrect amount."""
         correction = self._correction
-        self._correction = body if isinstance(body, events_pb.OperatorActed) and body.HasField("work_time") else None
+        self._correction = body if isinstance(body, pb.OperatorActed) and body.HasField("work_time") else None
         self._count(body)
-        if correction is None or not isinstance(body, events_pb.JobCorrected | events_pb.LostJobCompleted):
+        if correction is None or not isinstance(body, pb.JobCorrected | pb.LostJobCompleted):
             return
 
         job = body.job
         yield from self._check_cash(body)
-        is_new_fare = correction.intervention.kind == transparency_pb.INTERVENTION_KIND_CORRECT_FARE
+        is_new_fare = correction.intervention.kind == pb.INTERVENTION_KIND_CORRECT_FARE
         if is_new_fare or correction.postings.HasField("tax_basis_points"):  # the whole job was rebilled
             yield from self._check_bill(job)
 
         is_last_courier = correction.intervention.courier_id == job.courier_id
         final_fare = self._set_fares.get(job.job_id, self._meters.get(job.job_id))
-        if final_fare is not None and job.state == job_pb.JOB_STATE_COMPLETED and is_last_courier:
+        if final_fare is not None and job.state == pb.JOB_STATE_COMPLETED and is_last_courier:
             yield from _compare(job, "the recorded fare", job.fare.total.minor_units, final_fare)
 
     def _count(self, body: Any) -> None:
-        if isinstance(body, events_pb.OfferAnswered) and body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED:
+        if isinstance(body, pb.OfferAnswered) and body.outcome == pb.OFFER_OUTCOME_ACCEPTED:
             for job_id in body.job_ids:  # a courier who takes a job back is offered only the remaining pay
                 if earlier_pay := self._handover_pays.pop((job_id, body.courier_id), 0):
                     self._pays[job_id, body.courier_id] -= earlier_pay
 
-        is_late_work = isinstance(body, events_pb.LostJobCompleted) and body.job.HasField("end_time")
+        is_late_work = isinstance(body, pb.LostJobCompleted) and body.job.HasField("end_time")
         if is_late_work and body.courier_id == body.job.courier_id:
             for report in body.reports:
                 if report.HasField("meter_minor_units"):
@@ -79,44 +75,44 @@ class CorrectionCheck:
         if not job_id or not hasattr(body, "postings"):
             return
 
-        kind = body.intervention.kind if isinstance(body, events_pb.OperatorActed) else None
-        if kind == transparency_pb.INTERVENTION_KIND_CORRECT_FARE:
+        kind = body.intervention.kind if isinstance(body, pb.OperatorActed) else None
+        if kind == pb.INTERVENTION_KIND_CORRECT_FARE:
             self._set_fares[job_id] = body.intervention.fare_minor_units
 
         for transfer in body.postings.transfers:
-            if transfer.account == types_pb.ACCOUNT_COURIER_CASH:
+            if transfer.account == pb.ACCOUNT_COURIER_CASH:
                 self._cash[job_id] -= transfer.minor_units
 
-        if kind == transparency_pb.INTERVENTION_KIND_ADD_CHARGE:
-            client_legs = (leg for leg in body.postings.legs if leg.account == types_pb.ACCOUNT_CLIENT)
+        if kind == pb.INTERVENTION_KIND_ADD_CHARGE:
+            client_legs = (leg for leg in body.postings.legs if leg.account == pb.ACCOUNT_CLIENT)
             self._added_charges[job_id] -= sum(leg.minor_units for leg in client_legs)
-        elif not isinstance(body, events_pb.JobReleased | events_pb.ReservationEnded):  # fees for earlier bookings
+        elif not isinstance(body, pb.JobReleased | pb.ReservationEnded):  # fees for earlier bookings
             self._count_bill(job_id, body)
 
     def _count_bill(self, job_id: str, body: Any) -> None:
         for leg in body.postings.legs:
             if leg.held or leg.line in _NON_BILL_LINES:
                 continue
-            if leg.account == types_pb.ACCOUNT_CLIENT:
+            if leg.account == pb.ACCOUNT_CLIENT:
                 self._fares[job_id] -= leg.minor_units
-            elif leg.account == types_pb.ACCOUNT_COURIER:
+            elif leg.account == pb.ACCOUNT_COURIER:
                 self._pays[job_id, leg.holder_id] += leg.minor_units
-                if isinstance(body, events_pb.JobHandedOver):
+                if isinstance(body, pb.JobHandedOver):
                     self._handover_pays[job_id, leg.holder_id] += leg.minor_units
 
-    def _check_cash(self, body: events_pb.JobCorrected | events_pb.LostJobCompleted) -> Iterator[str]:
+    def _check_cash(self, body: pb.JobCorrected | pb.LostJobCompleted) -> Iterator[str]:
         job = body.job
         cash = sum(stop.cash_taken.minor_units for stop in job.stops)
         yield from _compare(job, "the posted cash", self._cash[job.job_id], cash)
 
-        is_delivered_late = isinstance(body, events_pb.LostJobCompleted) and job.outcome == job_pb.JOB_OUTCOME_DELIVERED
+        is_delivered_late = isinstance(body, pb.LostJobCompleted) and job.outcome == pb.JOB_OUTCOME_DELIVERED
         reported_ids = [report.stop for report in getattr(body, "reports", ()) if report.cash.minor_units]
-        returns = [stop for stop in job.stops if stop.purpose == job_pb.STOP_PURPOSE_RETURN]
+        returns = [stop for stop in job.stops if stop.purpose == pb.STOP_PURPOSE_RETURN]
         if is_delivered_late and job.stops[-1].stop_id in reported_ids:
             yield from _compare(job, "the cash at the return", sum(stop.cash_taken.minor_units for stop in returns), 0)
 
-    def _check_bill(self, job: job_pb.Job) -> Iterator[str]:
-        if job.outcome == job_pb.JOB_OUTCOME_TAKEN_BACK:
+    def _check_bill(self, job: pb.Job) -> Iterator[str]:
+        if job.outcome == pb.JOB_OUTCOME_TAKEN_BACK:
             yield from _compare(job, "the posted fare", self._fares[job.job_id] + self._added_charges[job.job_id], 0)
             return
 
@@ -127,22 +123,22 @@ class CorrectionCheck:
 
         fare_lines = _sum_by_kind(job.fare)
         pay_lines = _sum_by_kind(job.pay)
-        fare_change = fare_lines.pop(types_pb.PRICE_LINE_KIND_METER, 0)
-        pay_change = pay_lines.pop(types_pb.PRICE_LINE_KIND_METER, 0)
-        pay_lines.pop(types_pb.PRICE_LINE_KIND_TOP_UP, 0)
+        fare_change = fare_lines.pop(pb.PRICE_LINE_KIND_METER, 0)
+        pay_change = pay_lines.pop(pb.PRICE_LINE_KIND_METER, 0)
+        pay_lines.pop(pb.PRICE_LINE_KIND_TOP_UP, 0)
         is_final = job.job_id in self._set_fares or job.job_id in self._meters
         share = min(pay_lines.total() / max(fare_lines.total(), 1), 1) if fare_lines.total() else 0
         if is_final and abs(pay_change - share * fare_change) > 1:
             yield from _compare(job, "the pay for the final fare", pay_change, round(share * fare_change))
 
 
-def _sum_by_kind(price: types_pb.Price) -> Counter[int]:
+def _sum_by_kind(price: pb.Price) -> Counter[int]:
     sums: Counter[int] = Counter()
     for line in price.lines:
         sums[line.kind] += line.minor_units
     return sums
 
 
-def _compare(job: job_pb.Job, description: str, actual: int, expected: int) -> Iterator[str]:
+def _compare(job: pb.Job, description: str, actual: int, expected: int) -> Iterator[str]:
     if actual != expected:
         yield f"after its correction, {description} of job {job.job_id} is {actual}, not {expected}"

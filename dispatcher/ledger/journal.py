@@ -13,40 +13,36 @@ from dispatcher.core.formatting import format_choice
 from dispatcher.core.reasons import Value, Why, build_reason, get_why, nest_reason, set_why, to_money_value
 from dispatcher.pricing.prices import sum_surge
 from dispatcher.pricing.tariffs import BASIS_POINTS, div_round_half_up, saturate
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.types_pb2 import Reason
+from gig.v1 import pb
 
-BASE = types_pb.PRICE_LINE_KIND_BASE
-TIP = types_pb.PRICE_LINE_KIND_TIP
-EXPENSE = types_pb.PRICE_LINE_KIND_EXPENSE
+BASE = pb.PRICE_LINE_KIND_BASE
+TIP = pb.PRICE_LINE_KIND_TIP
+EXPENSE = pb.PRICE_LINE_KIND_EXPENSE
 # Lines that clients pay to couriers in addition to the fare. They do not count as earnings.
 PASSED_ON = frozenset({TIP, EXPENSE})
-CANCELLATION = types_pb.PRICE_LINE_KIND_CANCELLATION
-WAGES = types_pb.PRICE_LINE_KIND_WAGES
-ADJUSTMENT = types_pb.PRICE_LINE_KIND_ADJUSTMENT
-REFUND = types_pb.PRICE_LINE_KIND_REFUND
-CORRECTION = build_reason(types_pb.REASON_CODE_CORRECTION)
-PAID_IN_CAR = build_reason(types_pb.REASON_CODE_PAID_IN_CAR)
+CANCELLATION = pb.PRICE_LINE_KIND_CANCELLATION
+WAGES = pb.PRICE_LINE_KIND_WAGES
+ADJUSTMENT = pb.PRICE_LINE_KIND_ADJUSTMENT
+REFUND = pb.PRICE_LINE_KIND_REFUND
+CORRECTION = build_reason(pb.REASON_CODE_CORRECTION)
+PAID_IN_CAR = build_reason(pb.REASON_CODE_PAID_IN_CAR)
 
-CLIENT = types_pb.ACCOUNT_CLIENT
-COURIER = types_pb.ACCOUNT_COURIER
-REVIEWER = types_pb.ACCOUNT_REVIEWER
-PLATFORM = types_pb.ACCOUNT_PLATFORM
-TAX = types_pb.ACCOUNT_TAX
-ACCOUNT_COUNT = max(types_pb.Account.values()) + 1
+CLIENT = pb.ACCOUNT_CLIENT
+COURIER = pb.ACCOUNT_COURIER
+REVIEWER = pb.ACCOUNT_REVIEWER
+PLATFORM = pb.ACCOUNT_PLATFORM
+TAX = pb.ACCOUNT_TAX
+ACCOUNT_COUNT = max(pb.Account.values()) + 1
 # Accounts of people who are paid for work. Their legs appear on statements.
 WORKERS = frozenset({COURIER, REVIEWER})
 
 
 def fill_completion(
-    postings: types_pb.Postings,
-    job: job_pb.Job,
+    postings: pb.Postings,
+    job: pb.Job,
     courier_id: str,
     tax_basis_points: int,
-    top_up: types_pb.PriceLine | None = None,
+    top_up: pb.PriceLine | None = None,
 ) -> None:
     """Fill in the postings for a completed job.
 
@@ -68,7 +64,7 @@ def fill_completion(
     legs = [
         _build_leg(CLIENT, job.client_id, -fare, BASE),
         *_build_pay_legs(pay_lines, courier_id),
-        _build_leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX),
+        _build_leg(TAX, "", tax, pb.PRICE_LINE_KIND_TAX),
         _build_leg(PLATFORM, "", fare - tax - pay, BASE),
     ]
     if top_up is not None:
@@ -79,9 +75,7 @@ def fill_completion(
     postings.legs.extend([leg for leg in legs if leg.minor_units])
 
 
-def build_failure_postings(
-    job: job_pb.Job, charges: Sequence[types_pb.PriceLine], tax_basis_points: int
-) -> types_pb.Postings:
+def build_failure_postings(job: pb.Job, charges: Sequence[pb.PriceLine], tax_basis_points: int) -> pb.Postings:
     """Return the postings for a job that failed after pickup.
 
     The client pays ``charges``, which include tax. The courier is paid in full, and the platform covers the difference.
@@ -92,44 +86,40 @@ def build_failure_postings(
 
     legs = [_build_leg(CLIENT, job.client_id, -line.minor_units, line.kind, get_why(line)) for line in charges]
     legs += _build_pay_legs(job.pay.lines, job.courier_id)
-    legs += [_build_leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX), _build_leg(PLATFORM, "", fare - tax - pay, BASE)]
+    legs += [_build_leg(TAX, "", tax, pb.PRICE_LINE_KIND_TAX), _build_leg(PLATFORM, "", fare - tax - pay, BASE)]
     return _build_postings(job.pay.total.currency_code, legs)
 
 
-def _sum_taxed_lines(charges: Iterable[types_pb.PriceLine]) -> int:
+def _sum_taxed_lines(charges: Iterable[pb.PriceLine]) -> int:
     """Sum the client's taxable charges, which exclude expenses and cancellation fees."""
     return sum(line.minor_units for line in charges if line.kind not in (EXPENSE, CANCELLATION))
 
 
-def build_handover_postings(job: job_pb.Job, lines: Sequence[types_pb.PriceLine]) -> types_pb.Postings:
+def build_handover_postings(job: pb.Job, lines: Sequence[pb.PriceLine]) -> pb.Postings:
     """Return the postings that pay a courier for their part of a job. The fare is not charged until the job ends."""
     legs = _build_pay_legs(lines, job.courier_id)
     legs.append(_build_leg(PLATFORM, "", -sum(line.minor_units for line in lines), BASE))
     return _build_postings(job.pay.total.currency_code, legs)
 
 
-def build_hold_postings(
-    review: transparency_pb.Review, client_id: str, currency: str, tax_basis_points: int
-) -> types_pb.Postings:
+def build_hold_postings(review: pb.Review, client_id: str, currency: str, tax_basis_points: int) -> pb.Postings:
     """Return the postings that put money on hold for a review. They are the inverse of the release postings."""
     postings = build_release_postings(review, client_id, currency, tax_basis_points)
     for leg in postings.legs:
         leg.minor_units = -leg.minor_units
         if leg.holder_id:
-            leg.why.code = types_pb.REASON_CODE_HELD
+            leg.why.code = pb.REASON_CODE_HELD
     return postings
 
 
-def build_release_postings(
-    review: transparency_pb.Review, client_id: str, currency: str, tax_basis_points: int
-) -> types_pb.Postings:
+def build_release_postings(review: pb.Review, client_id: str, currency: str, tax_basis_points: int) -> pb.Postings:
     """Return the postings that release the money held for a review. The platform covers any shortfall."""
     fare = _sum_taxed_lines(review.held_charges)
-    why = build_reason(types_pb.REASON_CODE_RELEASED)
+    why = build_reason(pb.REASON_CODE_RELEASED)
 
     legs = [_build_leg(CLIENT, client_id, -line.minor_units, line.kind, why) for line in review.held_charges]
     legs += [_build_leg(COURIER, review.subject_id, line.minor_units, line.kind, why) for line in review.held_pay]
-    legs.append(_build_leg(TAX, "", compute_included_tax(fare, tax_basis_points), types_pb.PRICE_LINE_KIND_TAX))
+    legs.append(_build_leg(TAX, "", compute_included_tax(fare, tax_basis_points), pb.PRICE_LINE_KIND_TAX))
     legs.append(_build_leg(PLATFORM, "", -sum(leg.minor_units for leg in legs), BASE))
 
     for leg in legs:
@@ -137,29 +127,29 @@ def build_release_postings(
     return _build_postings(currency, legs)
 
 
-def to_price_lines(postings: types_pb.Postings, account: types_pb.Account.ValueType) -> list[types_pb.PriceLine]:
+def to_price_lines(postings: pb.Postings, account: pb.Account.ValueType) -> list[pb.PriceLine]:
     """Convert an account's legs to price lines. Positive means paid for the client, and received for other accounts."""
     sign = -1 if account == CLIENT else 1
     lines = []
     for leg in postings.legs:
         if leg.account == account:
-            line = types_pb.PriceLine(kind=leg.line, minor_units=sign * leg.minor_units)
+            line = pb.PriceLine(kind=leg.line, minor_units=sign * leg.minor_units)
             lines.append(set_why(line, get_why(leg)))
     return lines
 
 
-def build_expense_lines(expenses: Iterable[job_pb.Expense]) -> list[types_pb.PriceLine]:
+def build_expense_lines(expenses: Iterable[pb.Expense]) -> list[pb.PriceLine]:
     """Return a price line for each expense."""
     lines = []
     for expense in expenses:
-        why = build_reason(types_pb.REASON_CODE_EXPENSE, _describe_expense_kind(expense.kind))
-        lines.append(types_pb.PriceLine(kind=EXPENSE, minor_units=expense.minor_units, why=why))
+        why = build_reason(pb.REASON_CODE_EXPENSE, _describe_expense_kind(expense.kind))
+        lines.append(pb.PriceLine(kind=EXPENSE, minor_units=expense.minor_units, why=why))
     return lines
 
 
 def build_lost_contact_postings(
-    job: job_pb.Job, fare_basis_points: int, pay_basis_points: int, tax_basis_points: int
-) -> types_pb.Postings:
+    job: pb.Job, fare_basis_points: int, pay_basis_points: int, tax_basis_points: int
+) -> pb.Postings:
     """Return the postings for a job that the market ends after losing contact with the courier.
 
     The platform absorbs the difference between fare and pay. Basis points are hundredths of a percent.
@@ -181,21 +171,21 @@ def build_lost_contact_postings(
         if pay_basis_points != BASIS_POINTS:
             share = Value(basis_points=pay_basis_points)
             full_amount = to_money_value(line.minor_units, currency)
-            why = build_reason(types_pb.REASON_CODE_SHARE_OF_LINE, share, full_amount, nest_reason(why))
+            why = build_reason(pb.REASON_CODE_SHARE_OF_LINE, share, full_amount, nest_reason(why))
         pay_legs.append(_build_leg(COURIER, job.courier_id, amount, line.kind, why))
 
     legs = [
         _build_leg(CLIENT, job.client_id, -fare, BASE),
         *pay_legs,
-        _build_leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX),
+        _build_leg(TAX, "", tax, pb.PRICE_LINE_KIND_TAX),
         _build_leg(PLATFORM, "", fare - tax - sum(leg.minor_units for leg in pay_legs), BASE),
     ]
     return _build_postings(currency, legs)
 
 
 def build_late_work_postings(
-    job: job_pb.Job, courier_id: str, earned: int, paid: int, fare: int, tax_basis_points: int
-) -> types_pb.Postings:
+    job: pb.Job, courier_id: str, earned: int, paid: int, fare: int, tax_basis_points: int
+) -> pb.Postings:
     """Return the postings for late-reported work that an operator has accepted.
 
     Args:
@@ -211,20 +201,18 @@ def build_late_work_postings(
     tax = 0
     if fare:
         tax = compute_included_tax(job.money.fare_minor_units + fare, tax_basis_points) - job.money.tax_minor_units
-    why = build_reason(types_pb.REASON_CODE_LATE_WORK, to_money_value(earned, currency), to_money_value(paid, currency))
+    why = build_reason(pb.REASON_CODE_LATE_WORK, to_money_value(earned, currency), to_money_value(paid, currency))
 
     legs = [
         _build_leg(CLIENT, job.client_id, -fare, BASE),
         _build_leg(COURIER, courier_id, pay, BASE, why),
-        _build_leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX),
+        _build_leg(TAX, "", tax, pb.PRICE_LINE_KIND_TAX),
         _build_leg(PLATFORM, "", fare - tax - pay, BASE),
     ]
     return _build_postings(currency, legs)
 
 
-def build_cancellation_postings(
-    job: job_pb.Job, courier_id: str, row: policy_pb.CancellationRow | None
-) -> types_pb.Postings | None:
+def build_cancellation_postings(job: pb.Job, courier_id: str, row: pb.CancellationRow | None) -> pb.Postings | None:
     """Return the postings for a cancellation fee and the courier's share and compensation, or None if all are zero."""
     if row is None:
         return None
@@ -238,13 +226,11 @@ def build_cancellation_postings(
     kind = CANCELLATION
     currency = job.fare.total.currency_code
     fee = to_money_value(row.fee_minor_units, currency)
-    share_reason = build_reason(
-        types_pb.REASON_CODE_SHARE_OF_FEE, Value(basis_points=row.courier_share_basis_points), fee
-    )
+    share_reason = build_reason(pb.REASON_CODE_SHARE_OF_FEE, Value(basis_points=row.courier_share_basis_points), fee)
     legs = [
         _build_leg(CLIENT, job.client_id, -row.fee_minor_units, kind),
         _build_leg(COURIER, courier_id, share, kind, share_reason),
-        _build_leg(COURIER, courier_id, compensation, kind, build_reason(types_pb.REASON_CODE_PLATFORM_COMPENSATION)),
+        _build_leg(COURIER, courier_id, compensation, kind, build_reason(pb.REASON_CODE_PLATFORM_COMPENSATION)),
         _build_leg(PLATFORM, "", row.fee_minor_units - share - compensation, kind),
     ]
 
@@ -252,18 +238,18 @@ def build_cancellation_postings(
     return postings if postings.legs else None
 
 
-def build_tip_postings(job: job_pb.Job, amount: int) -> types_pb.Postings:
+def build_tip_postings(job: pb.Job, amount: int) -> pb.Postings:
     """Return the postings for a tip, which goes to the courier in full."""
     legs = [
         _build_leg(CLIENT, job.client_id, -amount, TIP),
-        _build_leg(COURIER, job.courier_id, amount, TIP, build_reason(types_pb.REASON_CODE_TIP)),
+        _build_leg(COURIER, job.courier_id, amount, TIP, build_reason(pb.REASON_CODE_TIP)),
     ]
     return _build_postings(job.fare.total.currency_code, legs)
 
 
-def build_expense_postings(job: job_pb.Job, courier_id: str, expense: job_pb.Expense) -> types_pb.Postings:
+def build_expense_postings(job: pb.Job, courier_id: str, expense: pb.Expense) -> pb.Postings:
     """Return the postings for an expense, which the client reimburses to the courier in full."""
-    why = build_reason(types_pb.REASON_CODE_EXPENSE_REFUNDED, _describe_expense_kind(expense.kind))
+    why = build_reason(pb.REASON_CODE_EXPENSE_REFUNDED, _describe_expense_kind(expense.kind))
     legs = [
         _build_leg(CLIENT, job.client_id, -expense.minor_units, EXPENSE),
         _build_leg(COURIER, courier_id, expense.minor_units, EXPENSE, why),
@@ -271,11 +257,11 @@ def build_expense_postings(job: job_pb.Job, courier_id: str, expense: job_pb.Exp
     return _build_postings(job.fare.total.currency_code, legs)
 
 
-def _describe_expense_kind(kind: job_pb.ExpenseKind.ValueType) -> Value:
-    return Value(word=format_choice(job_pb.ExpenseKind, kind))
+def _describe_expense_kind(kind: pb.ExpenseKind.ValueType) -> Value:
+    return Value(word=format_choice(pb.ExpenseKind, kind))
 
 
-def build_top_up_postings(courier_id: str, currency: str, line: types_pb.PriceLine | None) -> types_pb.Postings | None:
+def build_top_up_postings(courier_id: str, currency: str, line: pb.PriceLine | None) -> pb.Postings | None:
     """Return the postings for a top-up to the pay floor, or None if ``line`` is None."""
     if line is None:
         return None
@@ -283,23 +269,23 @@ def build_top_up_postings(courier_id: str, currency: str, line: types_pb.PriceLi
 
 
 def build_adjustment_postings(
-    account: types_pb.Account.ValueType, holder_id: str, currency: str, amount: int, why: Reason
-) -> types_pb.Postings | None:
+    account: pb.Account.ValueType, holder_id: str, currency: str, amount: int, why: pb.Reason
+) -> pb.Postings | None:
     """Return the postings that compensate a courier or a client, or None if the amount is zero."""
     if not amount:
         return None
 
-    line = types_pb.PriceLine(kind=ADJUSTMENT, minor_units=amount, why=why)
+    line = pb.PriceLine(kind=ADJUSTMENT, minor_units=amount, why=why)
     return build_platform_payment(account, holder_id, currency, line)
 
 
-def compute_refundable(job: job_pb.Job) -> int:
+def compute_refundable(job: pb.Job) -> int:
     """Return what the client paid for an ended job, less refunds so far, in minor units."""
     paid = job.money.fare_minor_units + job.money.tip_minor_units + job.money.expenses_minor_units
     return max(paid - job.money.refunded_minor_units, 0)
 
 
-def build_refund_postings(job: job_pb.Job, amount: int) -> types_pb.Postings:
+def build_refund_postings(job: pb.Job, amount: int) -> pb.Postings:
     """Return the postings for a refund, which the platform funds net of reversed tax. Courier pay is unaffected."""
     kind = REFUND
     refunded = job.money.refunded_minor_units
@@ -313,7 +299,7 @@ def build_refund_postings(job: job_pb.Job, amount: int) -> types_pb.Postings:
     return _build_postings(job.fare.total.currency_code, legs)
 
 
-def _compute_refunded_tax(job: job_pb.Job, refunded: int) -> int:
+def _compute_refunded_tax(job: pb.Job, refunded: int) -> int:
     """Return how much of a job's tax is reversed once refunds total ``refunded`` minor units.
 
     Refunds apply to the fare first, and reduce its tax proportionally. Tips and expenses are not taxed.
@@ -324,36 +310,36 @@ def _compute_refunded_tax(job: job_pb.Job, refunded: int) -> int:
     return div_round_half_up(job.money.tax_minor_units * min(refunded, fare), fare)
 
 
-def build_charge_postings(job: job_pb.Job, charge: int, pay: int, tax_basis_points: int) -> types_pb.Postings:
+def build_charge_postings(job: pb.Job, charge: int, pay: int, tax_basis_points: int) -> pb.Postings:
     """Return the postings for a charge that an operator adds to a fare. ``pay`` is the courier's share of it."""
     tax = compute_included_tax(charge, tax_basis_points)
     legs = [
         _build_leg(CLIENT, job.client_id, -charge, BASE),
-        _build_leg(COURIER, job.courier_id, pay, BASE, build_reason(types_pb.REASON_CODE_ADJUSTMENT)),
-        _build_leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX),
+        _build_leg(COURIER, job.courier_id, pay, BASE, build_reason(pb.REASON_CODE_ADJUSTMENT)),
+        _build_leg(TAX, "", tax, pb.PRICE_LINE_KIND_TAX),
         _build_leg(PLATFORM, "", charge - tax - pay, BASE),
     ]
     return _build_postings(job.fare.total.currency_code, legs)
 
 
-def build_cash_fare_postings(job: job_pb.Job, old_fare: int, fare: int, tax_basis_points: int) -> types_pb.Postings:
+def build_cash_fare_postings(job: pb.Job, old_fare: int, fare: int, tax_basis_points: int) -> pb.Postings:
     """Return the postings that set a failed ride's fare to the amount paid in the car. Courier pay is unaffected."""
     difference = fare - old_fare
     tax = compute_included_tax(fare, tax_basis_points) - compute_included_tax(old_fare, tax_basis_points)
     legs = [
         _build_leg(CLIENT, job.client_id, -difference, BASE, PAID_IN_CAR),
-        _build_leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX),
+        _build_leg(TAX, "", tax, pb.PRICE_LINE_KIND_TAX),
         _build_leg(PLATFORM, "", difference - tax, BASE),
     ]
     return _build_postings(job.fare.total.currency_code, legs)
 
 
 def build_difference_postings(
-    job: job_pb.Job,
-    billed: Iterable[types_pb.Posting],
-    posted: Iterable[types_pb.Posting],
-    platform_line: types_pb.PriceLineKind.ValueType = BASE,
-) -> types_pb.Postings:
+    job: pb.Job,
+    billed: Iterable[pb.Posting],
+    posted: Iterable[pb.Posting],
+    platform_line: pb.PriceLineKind.ValueType = BASE,
+) -> pb.Postings:
     """Return the postings that adjust the ``posted`` legs to match ``billed``. The platform absorbs the difference."""
     legs = [leg for leg in subtract(billed, posted) if leg.account != PLATFORM]
     for leg in legs:
@@ -364,12 +350,12 @@ def build_difference_postings(
     return _build_postings(job.fare.total.currency_code, legs)
 
 
-def subtract(billed: Iterable[types_pb.Posting], posted: Iterable[types_pb.Posting]) -> list[types_pb.Posting]:
+def subtract(billed: Iterable[pb.Posting], posted: Iterable[pb.Posting]) -> list[pb.Posting]:
     """Return the non-zero differences between ``billed`` and ``posted``, by account, holder, line kind and held flag.
 
     A billed leg with no posted counterpart is returned unchanged, so it keeps the reason that explains its amount.
     """
-    sums: Counter[tuple[types_pb.Account.ValueType, str, types_pb.PriceLineKind.ValueType, bool]] = Counter()
+    sums: Counter[tuple[pb.Account.ValueType, str, pb.PriceLineKind.ValueType, bool]] = Counter()
     for leg in posted:
         sums[leg.account, leg.holder_id, leg.line, leg.held] -= leg.minor_units
 
@@ -383,24 +369,22 @@ def subtract(billed: Iterable[types_pb.Posting], posted: Iterable[types_pb.Posti
 
     for (account, holder_id, line, held), amount in sums.items():
         if amount:
-            legs.append(
-                types_pb.Posting(account=account, holder_id=holder_id, line=line, held=held, minor_units=amount)
-            )
+            legs.append(pb.Posting(account=account, holder_id=holder_id, line=line, held=held, minor_units=amount))
     return legs
 
 
-def build_review_pay_postings(reviewer_id: str, currency: str, amount: int, why: Reason) -> types_pb.Postings | None:
+def build_review_pay_postings(reviewer_id: str, currency: str, amount: int, why: pb.Reason) -> pb.Postings | None:
     """Return the postings that pay a reviewer for one review, or None if the amount is zero."""
     if not amount:
         return None
 
-    line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_PIECE, minor_units=amount, why=why)
+    line = pb.PriceLine(kind=pb.PRICE_LINE_KIND_PIECE, minor_units=amount, why=why)
     return build_platform_payment(REVIEWER, reviewer_id, currency, line)
 
 
 def build_platform_payment(
-    account: types_pb.Account.ValueType, holder_id: str, currency: str, line: types_pb.PriceLine
-) -> types_pb.Postings:
+    account: pb.Account.ValueType, holder_id: str, currency: str, line: pb.PriceLine
+) -> pb.Postings:
     """Return the postings for a payment from the platform to a single account."""
     legs = [
         _build_leg(account, holder_id, line.minor_units, line.kind, get_why(line)),
@@ -409,16 +393,16 @@ def build_platform_payment(
     return _build_postings(currency, legs)
 
 
-def settle(job: job_pb.Job, postings: types_pb.Postings) -> None:
+def settle(job: pb.Job, postings: pb.Postings) -> None:
     """Record an ended job's totals, where fare = pay + tax + platform. Tips are left unchanged."""
     totals = job.money
     totals.expenses_minor_units = sum(expense.minor_units for expense in job.expenses)
     record(totals, postings)
-    if totals.fare_minor_units and job.state == job_pb.JOB_STATE_COMPLETED:
+    if totals.fare_minor_units and job.state == pb.JOB_STATE_COMPLETED:
         totals.surge_charged_minor_units = saturate(sum_surge(job.fare))
 
 
-def record(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:
+def record(totals: pb.JobMoney, postings: pb.Postings) -> None:
     """Add postings to a job's totals, and update its held amount for any pay that they hold or release."""
     add_to_totals(totals, postings)
     for leg in postings.legs[:]:
@@ -426,7 +410,7 @@ def record(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:
             totals.held_minor_units = saturate(totals.held_minor_units - leg.minor_units)
 
 
-def add_to_totals(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:
+def add_to_totals(totals: pb.JobMoney, postings: pb.Postings) -> None:
     """Add postings to a job's fare, pay, tax, platform, surge and expense totals."""
     sums = [0] * ACCOUNT_COUNT
     for leg in postings.legs[:]:
@@ -439,9 +423,9 @@ def add_to_totals(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:
             continue
 
         sums[account] += amount
-        if kind == types_pb.PRICE_LINE_KIND_SURGE and account == CLIENT:
+        if kind == pb.PRICE_LINE_KIND_SURGE and account == CLIENT:
             totals.surge_charged_minor_units = saturate(totals.surge_charged_minor_units - amount)
-        elif kind == types_pb.PRICE_LINE_KIND_SURGE and account == COURIER:
+        elif kind == pb.PRICE_LINE_KIND_SURGE and account == COURIER:
             totals.surge_paid_minor_units = saturate(totals.surge_paid_minor_units + amount)
 
     totals.fare_minor_units = saturate(totals.fare_minor_units - sums[CLIENT])
@@ -455,23 +439,23 @@ def compute_included_tax(fare: int, basis_points: int) -> int:
     return div_round_half_up(fare * basis_points, BASIS_POINTS + basis_points)
 
 
-def sum_earnings(postings: types_pb.Postings, courier_id: str) -> int:
+def sum_earnings(postings: pb.Postings, courier_id: str) -> int:
     """Return a courier's earnings from the postings in minor units, excluding tips and reimbursed expenses."""
     return _sum_pay_legs(postings.legs[:], courier_id)
 
 
-def sum_earnings_with_held(postings: types_pb.Postings, courier_id: str) -> int:
+def sum_earnings_with_held(postings: pb.Postings, courier_id: str) -> int:
     """Return a courier's earnings including held pay. Pay floors count held pay as earned to avoid paying it twice."""
     # Legs marked ``held`` only hold or release pay posted by other legs, so the unmarked legs sum to the full pay.
     return _sum_pay_legs([leg for leg in postings.legs[:] if not leg.held], courier_id)
 
 
-def _sum_pay_legs(legs: Iterable[types_pb.Posting], courier_id: str) -> int:
+def _sum_pay_legs(legs: Iterable[pb.Posting], courier_id: str) -> int:
     courier_legs = [leg for leg in legs if leg.account == COURIER and leg.holder_id == courier_id]
     return sum([leg.minor_units for leg in courier_legs if leg.line not in PASSED_ON])
 
 
-def compute_imbalance(postings: types_pb.Postings) -> int:
+def compute_imbalance(postings: pb.Postings) -> int:
     """Return 0 if the postings balance, otherwise the sum of the legs, or of the transfers if the legs balance."""
     sum_of_legs = sum(leg.minor_units for leg in postings.legs)
     if sum_of_legs:
@@ -479,9 +463,9 @@ def compute_imbalance(postings: types_pb.Postings) -> int:
     return sum(transfer.minor_units for transfer in postings.transfers)
 
 
-def _build_pay_legs(lines: Iterable[types_pb.PriceLine], courier_id: str) -> list[types_pb.Posting]:
+def _build_pay_legs(lines: Iterable[pb.PriceLine], courier_id: str) -> list[pb.Posting]:
     return [
-        types_pb.Posting(
+        pb.Posting(
             account=COURIER,
             holder_id=courier_id,
             minor_units=line.minor_units,
@@ -493,22 +477,22 @@ def _build_pay_legs(lines: Iterable[types_pb.PriceLine], courier_id: str) -> lis
     ]
 
 
-def _build_postings(currency: str, legs: Iterable[types_pb.Posting]) -> types_pb.Postings:
-    return types_pb.Postings(currency_code=currency, legs=[leg for leg in legs if leg.minor_units])
+def _build_postings(currency: str, legs: Iterable[pb.Posting]) -> pb.Postings:
+    return pb.Postings(currency_code=currency, legs=[leg for leg in legs if leg.minor_units])
 
 
 def _build_leg(
-    account: types_pb.Account.ValueType,
+    account: pb.Account.ValueType,
     holder_id: str,
     amount: int,
-    line: types_pb.PriceLineKind.ValueType,
+    line: pb.PriceLineKind.ValueType,
     why: Why | None = None,
-) -> types_pb.Posting:
-    leg = types_pb.Posting(account=account, holder_id=holder_id, minor_units=amount, line=line)
+) -> pb.Posting:
+    leg = pb.Posting(account=account, holder_id=holder_id, minor_units=amount, line=line)
     return leg if why is None else set_why(leg, why)
 
 
-def select_statement_legs(postings: types_pb.Postings) -> list[types_pb.Posting]:
+def select_statement_legs(postings: pb.Postings) -> list[pb.Posting]:
     """Return the entries shown on statements: courier and reviewer pay, and all personal transfers."""
     pay = [leg for leg in postings.legs if leg.account in WORKERS]
     return pay + [transfer for transfer in postings.transfers if transfer.holder_id]

@@ -14,11 +14,10 @@ from dispatcher.ledger.accounts import SETTLEMENT, OpenAccounts, compute_balance
 from dispatcher.ledger.correction_check import CorrectionCheck
 from dispatcher.ledger.journal import ADJUSTMENT, CANCELLATION, REFUND, WORKERS, compute_imbalance
 from dispatcher.ledger.wages import compute_gross
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
-CLIENT = types_pb.ACCOUNT_CLIENT
-COURIER = types_pb.ACCOUNT_COURIER
+CLIENT = pb.ACCOUNT_CLIENT
+COURIER = pb.ACCOUNT_COURIER
 # Events that finalise a job's fare and pay. Tips and contests may still follow.
 _SETTLING = require_known_keys(
     ("job_completed", "job_cancelled", "job_failed"),
@@ -69,7 +68,7 @@ class LedgerCheck:
     # What the client has paid, net of refunds, by job ID.
     _charged: dict[str, int] = field(default_factory=dict)
     # The balance changes of each payment, write-off and netting that has not been reversed, by sequence number.
-    _entries: dict[int, Counter[tuple[str, types_pb.Account.ValueType]]] = field(default_factory=dict)
+    _entries: dict[int, Counter[tuple[str, pb.Account.ValueType]]] = field(default_factory=dict)
     _settled: set[str] = field(default_factory=set)
     # The hourly wage by courier.
     _hourly_wages: dict[str, int] = field(default_factory=dict)
@@ -79,7 +78,7 @@ class LedgerCheck:
     _wages: Counter[int] = field(default_factory=Counter)
     _corrections: CorrectionCheck = field(default_factory=CorrectionCheck)
 
-    def check(self, event: events_pb.Event) -> Iterator[str]:
+    def check(self, event: pb.Event) -> Iterator[str]:
         """Yield an error message for each incorrect amount in the event."""
         self.events += 1
         name = event.WhichOneof("body") or ""
@@ -114,27 +113,27 @@ class LedgerCheck:
     def _record_prices(self, body: object) -> None:
         """Track the quoted fares and offered pay that later postings must match."""
         match body:
-            case events_pb.PolicySet():
+            case pb.PolicySet():
                 self.currency = body.policy.currency_code
-            case events_pb.CourierOnline():
+            case pb.CourierOnline():
                 self._hourly_wages[body.courier_id] = body.hourly_wage
-            case events_pb.JobQuoted() | events_pb.JobPlaced():
+            case pb.JobQuoted() | pb.JobPlaced():
                 self._fares[body.job.job_id] = body.job.fare.total.minor_units
-            case events_pb.OfferMade():
+            case pb.OfferMade():
                 for job in body.offer.jobs:
                     self._pays[job.job_id] = job.pay.total.minor_units
-            case events_pb.StopChanged():
+            case pb.StopChanged():
                 self._fares[body.job.job_id] = body.job.fare.total.minor_units
                 self._pays[body.job.job_id] = body.job.pay.total.minor_units
-            case events_pb.JobHandedOver():  # the last driver re-enters the taximeter amount
+            case pb.JobHandedOver():  # the last driver re-enters the taximeter amount
                 self._fares[body.job_id] = body.job.fare.total.minor_units
-            case events_pb.JobReleased() if body.job_id in self._fares:
+            case pb.JobReleased() if body.job_id in self._fares:
                 # The client no longer pays for this courier's detour to a moved pickup.
                 self._fares[body.job_id] -= body.way_fare_minor_units
-            case events_pb.JobPickedUp() | events_pb.StopReported() | events_pb.JobCompleted() | events_pb.JobFailed():
+            case pb.JobPickedUp() | pb.StopReported() | pb.JobCompleted() | pb.JobFailed():
                 self._fares[body.job_id] = self._fares.get(body.job_id, 0) + body.fare_waiting.minor_units
                 self._pays[body.job_id] = self._pays.get(body.job_id, 0) + body.pay_waiting.minor_units
-            case events_pb.GoodsKept():
+            case pb.GoodsKept():
                 is_hourly = bool(self._hourly_wages.get(body.courier_id))
                 self._kept.setdefault((body.job_id, body.courier_id), []).append(is_hourly)
 
@@ -154,7 +153,7 @@ class LedgerCheck:
         if refund and self._charged[job_id] < 0:
             yield f"the refunds of job {job_id} exceed what its client has paid by {-self._charged[job_id]}"
 
-    def _check_entry(self, sequence: int, body: events_pb.OperatorActed) -> Iterator[str]:
+    def _check_entry(self, sequence: int, body: pb.OperatorActed) -> Iterator[str]:
         """Check a payment, a write-off, a netting or a reversal."""
         intervention = body.intervention
         transfers = body.postings.transfers
@@ -186,19 +185,19 @@ class LedgerCheck:
 
     def _check_held(self, body: object) -> Iterator[str]:
         """Track the money held for each courier and job, and check that releases do not exceed it."""
-        if isinstance(body, events_pb.ReviewOpened) and body.review.held_pay:
+        if isinstance(body, pb.ReviewOpened) and body.review.held_pay:
             # Older logs record held pay only on the review, not in postings.
             key = body.review.subject_id, body.review.job_id
             self.held.setdefault(key, sum(line.minor_units for line in body.review.held_pay))
 
-        for leg in getattr(body, "postings", types_pb.Postings()).legs:
+        for leg in getattr(body, "postings", pb.Postings()).legs:
             if leg.held and leg.account == COURIER:
                 key = leg.holder_id, get_posting_subjects(body)[0]
                 self.held[key] -= leg.minor_units
                 if self.held[key] < 0:
                     yield f"courier {leg.holder_id} gets {-self.held[key]} more than was held"
 
-    def _check_legs(self, postings: types_pb.Postings) -> Iterator[str]:
+    def _check_legs(self, postings: pb.Postings) -> Iterator[str]:
         if not postings.legs and not postings.transfers:
             return
 
@@ -209,7 +208,7 @@ class LedgerCheck:
             yield f"the postings are in {postings.currency_code!r}, but the market's currency is {self.currency!r}"
 
         for leg in postings.legs:
-            account = name_or_number(types_pb.Account, leg.account)
+            account = name_or_number(pb.Account, leg.account)
             self.accounts[account] += leg.minor_units
 
             is_personal = leg.account in WORKERS or leg.account == CLIENT
@@ -219,7 +218,7 @@ class LedgerCheck:
 
             if leg.account in WORKERS:
                 self.workers[leg.holder_id] += leg.minor_units
-                self.lines[name_or_number(types_pb.PriceLineKind, leg.line)] += leg.minor_units
+                self.lines[name_or_number(pb.PriceLineKind, leg.line)] += leg.minor_units
                 if not get_why(leg):
                     yield f"the posting of {leg.minor_units} to {account} {leg.holder_id} does not show its arithmetic"
 
@@ -232,13 +231,13 @@ class LedgerCheck:
 
         fare = self._fares.pop(job_id, 0)
         pay = self._pays.pop(job_id, 0)
-        if isinstance(body, events_pb.JobFailed) and not body.returned:
+        if isinstance(body, pb.JobFailed) and not body.returned:
             charge = _sum_charged_fare(body.postings)
             if charge > fare:
                 yield f"the client of job {job_id} is charged {charge}, more than the fare of {fare}"
-        elif isinstance(body, events_pb.JobCompleted | events_pb.JobFailed):
+        elif isinstance(body, pb.JobCompleted | pb.JobFailed):
             # These legs deduct what the courier was already paid for work that they reported late.
-            advances = (leg for leg in body.postings.legs if leg.why.code == types_pb.REASON_CODE_LATE_WORK)
+            advances = (leg for leg in body.postings.legs if leg.why.code == pb.REASON_CODE_LATE_WORK)
             pay += body.top_up.minor_units + sum(leg.minor_units for leg in advances if not leg.held)
             paid = _sum_legs(body.postings, COURIER)
             by_hour = self._kept.pop((job_id, body.courier_id), [bool(self._hourly_wages.get(body.courier_id))])
@@ -253,24 +252,24 @@ class LedgerCheck:
 
 def _check_passed_on(body: object) -> Iterator[str]:
     """Check that tips and expenses are passed on to the courier in full."""
-    if isinstance(body, events_pb.TipAdded):
+    if isinstance(body, pb.TipAdded):
         tip = -_sum_legs(body.postings, CLIENT)
         share = _sum_legs(body.postings, COURIER)
         yield from _check_amount(f"the courier's share of the tip for job {body.job.job_id} is", share, tip)
 
-    if isinstance(body, events_pb.ExpenseAdded):
+    if isinstance(body, pb.ExpenseAdded):
         expense = body.expense.minor_units
         yield from _check_amount(f"the client of job {body.job_id} refunds", -_sum_legs(body.postings, CLIENT), expense)
         yield from _check_amount(f"the courier of job {body.job_id} gets", _sum_legs(body.postings, COURIER), expense)
 
 
-def _sum_charged_fare(postings: types_pb.Postings) -> int:
+def _sum_charged_fare(postings: pb.Postings) -> int:
     """Return what the client pays, excluding any cancellation fee, since the fee can exceed a low fare."""
     fare_legs = [leg for leg in postings.legs if leg.line != CANCELLATION]
-    return -_sum_legs(types_pb.Postings(legs=fare_legs), CLIENT)
+    return -_sum_legs(pb.Postings(legs=fare_legs), CLIENT)
 
 
-def _sum_legs(postings: types_pb.Postings, account: types_pb.Account.ValueType) -> int:
+def _sum_legs(postings: pb.Postings, account: pb.Account.ValueType) -> int:
     return sum(leg.minor_units for leg in postings.legs if leg.account == account and not leg.held)
 
 
@@ -279,7 +278,7 @@ def _check_amount(description: str, actual: int, expected: int) -> Iterator[str]
         yield f"{description} {actual}, not {expected}"
 
 
-def check_ledger(events: Iterable[events_pb.Event]) -> tuple[LedgerCheck, list[str]]:
+def check_ledger(events: Iterable[pb.Event]) -> tuple[LedgerCheck, list[str]]:
     """Check a whole log, and return its totals and an error message for each incorrect amount."""
     ledger = LedgerCheck()
     violations = [violation for event in events for violation in ledger.check(event)]

@@ -13,19 +13,18 @@ from dispatcher.core.time_zones import day_start_us
 from dispatcher.core.times import SECOND
 from dispatcher.ledger import accounts
 from dispatcher.ledger.journal import CLIENT, EXPENSE, TAX, TIP, WAGES
-from gig.v1 import months_pb2 as months_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # The MonthAmounts field names, in declaration order.
-AMOUNTS = tuple(field.name for field in months_pb.MonthAmounts.DESCRIPTOR.fields)
+AMOUNTS = tuple(field.name for field in pb.MonthAmounts.DESCRIPTOR.fields)
 # Maps line kinds to MonthAmounts fields. All other kinds are fare or pay components, and count as "work".
 _AMOUNT_OF_LINE = {
-    types_pb.PRICE_LINE_KIND_CANCELLATION: "cancellations",
-    types_pb.PRICE_LINE_KIND_TOP_UP: "guarantees",
+    pb.PRICE_LINE_KIND_CANCELLATION: "cancellations",
+    pb.PRICE_LINE_KIND_TOP_UP: "guarantees",
     TIP: "tips",
     EXPENSE: "expenses",
-    types_pb.PRICE_LINE_KIND_ADJUSTMENT: "adjustments",
-    types_pb.PRICE_LINE_KIND_REFUND: "refunds",
+    pb.PRICE_LINE_KIND_ADJUSTMENT: "adjustments",
+    pb.PRICE_LINE_KIND_REFUND: "refunds",
     accounts.CASH_FARE: "cash_fares",
     accounts.CASH_ON_DELIVERY: "cash_on_delivery",
     accounts.SETTLEMENT: "payments",
@@ -56,14 +55,14 @@ def resolve_month(name: str, zone: tzinfo, now_us: int) -> Month:
     return Month(name, start_us, day_start_us(next_month, zone))
 
 
-def get_account_sign(account: types_pb.Account.ValueType) -> int:
+def get_account_sign(account: pb.Account.ValueType) -> int:
     """Return the sign (1 or -1) that converts between an account's balance and its monthly amounts."""
     return -1 if account in (CLIENT, accounts.COURIER_CASH) else 1
 
 
-def compute_month_amounts(postings: types_pb.Postings) -> dict[tuple[str, types_pb.Account.ValueType], Counter[str]]:
+def compute_month_amounts(postings: pb.Postings) -> dict[tuple[str, pb.Account.ValueType], Counter[str]]:
     """Return an event's contribution to the monthly amounts, by person and account. ``open`` is the balance change."""
-    amounts_by_account: dict[tuple[str, types_pb.Account.ValueType], Counter[str]] = defaultdict(Counter)
+    amounts_by_account: dict[tuple[str, pb.Account.ValueType], Counter[str]] = defaultdict(Counter)
     for posting in (*postings.legs, *postings.transfers):
         if not posting.holder_id or posting.line == WAGES:  # monthly wages come from the timesheet
             continue

@@ -20,8 +20,7 @@ from dispatcher.ledger.months import AMOUNTS, Month, compute_month_amounts, reso
 from dispatcher.log.sql import query
 from dispatcher.log.store import to_sql_time
 from dispatcher.pricing.tariffs import saturate
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import months_pb2 as months_pb
+from gig.v1 import pb
 
 # --- Write
 
@@ -41,7 +40,7 @@ class Entries:
     rows: list[tuple[Any, ...]] = field(default_factory=list)
     settlements: list[tuple[str, tuple[Any, ...]]] = field(default_factory=list)
 
-    def add(self, event: events_pb.Event, body: Any) -> None:
+    def add(self, event: pb.Event, body: Any) -> None:
         """Add the entries for an event that has postings."""
         intervention = event.operator_acted.intervention
         time = to_sql_time(timestamp_us(event.time))
@@ -120,14 +119,12 @@ async def fetch_sums(
     return await pool.fetch(query("month"), market_id, *bounds, person_ids, detail, *after, limit)
 
 
-def to_month_amounts(row: asyncpg.Record) -> months_pb.MonthAmounts:
+def to_month_amounts(row: asyncpg.Record) -> pb.MonthAmounts:
     """Convert a ``fetch_sums`` row to a MonthAmounts message."""
-    return months_pb.MonthAmounts(**{name: saturate(int(row[name])) for name in AMOUNTS})
+    return pb.MonthAmounts(**{name: saturate(int(row[name])) for name in AMOUNTS})
 
 
-async def find_reversible_entry(
-    pool: asyncpg.Pool, market_id: str, person_id: str, sequence: int
-) -> events_pb.Event | None:
+async def find_reversible_entry(pool: asyncpg.Pool, market_id: str, person_id: str, sequence: int) -> pb.Event | None:
     """Return the event at ``sequence`` if it is a reversible payment, write-off or netting for the person, or None."""
     body = await pool.fetchval(query("reversible_entry"), market_id, sequence, person_id)
-    return None if body is None else events_pb.Event.FromString(body)
+    return None if body is None else pb.Event.FromString(body)

@@ -20,9 +20,7 @@ from dispatcher.core.commands import RequestKey, compute_idempotency_key
 from dispatcher.core.messages import name_or_number
 from dispatcher.core.roles import Role
 from dispatcher.market.job_model.stops import DROPOFF_ID, LAST, PICKUP_ID
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 
 Ack = Mapping[str, Any]
 _FIELDS: Mapping[str, Mapping[str, type]] = {
@@ -33,7 +31,7 @@ _FIELDS: Mapping[str, Mapping[str, type]] = {
     "stop": {"courier_id": str, "job_id": str, "stop": int, "step": str},
 }
 _TYPE_TEXTS = {str: "string", bool: "boolean", int: "whole number"}
-_STEPS = courier_pb.ProgressStep.keys()[1:]
+_STEPS = pb.ProgressStep.keys()[1:]
 # The (stop ID, step) reports that each pickup event confirms. The ID is 0 if the report does not specify a stop.
 _AT_PICKUP = {
     "courier_arrived": ((0, "ARRIVED"), (PICKUP_ID, "ARRIVED")),
@@ -93,7 +91,7 @@ def _is_text(value: str) -> bool:
 
 
 # Outcomes chosen by the courier. An offer that times out or is withdrawn was never answered.
-_ANSWERS = (courier_pb.OFFER_OUTCOME_ACCEPTED, courier_pb.OFFER_OUTCOME_DECLINED)
+_ANSWERS = (pb.OFFER_OUTCOME_ACCEPTED, pb.OFFER_OUTCOME_DECLINED)
 
 
 @dataclass(slots=True)
@@ -114,7 +112,7 @@ class AckCheck:
     _stops: dict[str, dict[int, int]] = field(default_factory=dict)
     _confirmed: set[tuple[str, ...]] = field(default_factory=set)
 
-    def check(self, event: events_pb.Event) -> None:
+    def check(self, event: pb.Event) -> None:
         """Record the writes that an event confirms."""
         if not self.acks:
             return
@@ -124,40 +122,40 @@ class AckCheck:
         self._confirm(body, _AT_PICKUP.get(name, ()))
 
         match body:
-            case events_pb.MarketOpened() | events_pb.MarketResumed():
+            case pb.MarketOpened() | pb.MarketResumed():
                 self._secret = body.secret or self._secret
-            case events_pb.JobPlaced():
+            case pb.JobPlaced():
                 if event.request.call_key and event.request.subject_id:
                     self._placed.setdefault(event.request.call_key, []).append(body.job.job_id)
                 else:
                     self._without_request.add(body.job.job_id)
-            case events_pb.JobCancelled():
+            case pb.JobCancelled():
                 self._confirmed.add(("cancelled", body.job_id))
-            case events_pb.OfferAnswered() | events_pb.ReservationAnswered():
+            case pb.OfferAnswered() | pb.ReservationAnswered():
                 if body.outcome in _ANSWERS:
-                    accepted = body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED
+                    accepted = body.outcome == pb.OFFER_OUTCOME_ACCEPTED
                     self._confirmed.add(("answered", body.offer_id, body.courier_id, str(accepted)))
-            case events_pb.JobCompleted() | events_pb.JobFailed(returned=True):
+            case pb.JobCompleted() | pb.JobFailed(returned=True):
                 self._confirm_at(body, 0, "COMPLETED")
-            case events_pb.JobFailed():
+            case pb.JobFailed():
                 self._confirm_at(body, 0, "FAILED")
-            case events_pb.StopReported():
-                self._confirm_at(body, body.stop, name_or_number(courier_pb.ProgressStep, body.step).upper())
-            case events_pb.WorkReportedLate():
+            case pb.StopReported():
+                self._confirm_at(body, body.stop, name_or_number(pb.ProgressStep, body.step).upper())
+            case pb.WorkReportedLate():
                 self._confirm_late(body)
-            case events_pb.StopChanged(job=job):
+            case pb.StopChanged(job=job):
                 stops = {stop.stop_id: stop.first_attempt_id or stop.stop_id for stop in job.stops}
                 self._stops[job.job_id] = stops
                 if body.gives_up:
                     self._confirm(job, ((stop_id, "FAILED") for stop_id in (0, *stops)))
-                elif body.by == job_pb.ACTOR_COURIER:
-                    step = "RETURN" if body.follow_up == job_pb.FOLLOW_UP_KIND_RETURN else "TRY_AGAIN"
+                elif body.by == pb.ACTOR_COURIER:
+                    step = "RETURN" if body.follow_up == pb.FOLLOW_UP_KIND_RETURN else "TRY_AGAIN"
                     self._confirm(job, ((stop_id, step) for stop_id in (0, *stops)))
 
-    def _confirm_late(self, body: events_pb.WorkReportedLate) -> None:
+    def _confirm_late(self, body: pb.WorkReportedLate) -> None:
         """Confirm late reports. The log stores generic steps, such as COMPLETED where the app sent PICKED_UP."""
         for report in body.reports:
-            step = name_or_number(courier_pb.ProgressStep, report.step).upper()
+            step = name_or_number(pb.ProgressStep, report.step).upper()
             if report.stop == PICKUP_ID:
                 pickup_step = {"COMPLETED": "PICKED_UP", "FAILED": "NO_SHOW"}.get(step, step)
                 self._confirm(body, ((0, pickup_step), (PICKUP_ID, pickup_step), (PICKUP_ID, step)))

@@ -13,7 +13,7 @@ from operator import attrgetter
 from pathlib import Path
 
 from dispatcher.log.files import damaged_file_error, read_log_part
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 _NAME = re.compile(r"(?P<market>[A-Za-z0-9._-]{1,64})-(?P<first>[0-9]{12})-(?P<last>[0-9]{12})\.log\.gz")
 
@@ -78,7 +78,7 @@ def _list_files(folder: Path, market_id: str) -> list[Part]:
     return parts
 
 
-def read_parts(parts: list[Part]) -> Iterator[events_pb.Event]:
+def read_parts(parts: list[Part]) -> Iterator[pb.Event]:
     """Yield every event in a backup. Raise LogFileError if a file is damaged or does not match its name."""
     for part in parts:
         sequence = part.first - 1

@@ -10,10 +10,10 @@ from dispatcher.core.events import EVENT_KINDS, event_body, get_event_job_ids, g
 from dispatcher.core.times import clamp_times
 from dispatcher.languages.reasons import copy_with_sentences
 from dispatcher.log.privacy.pseudonyms import REMOVED, SECRETS
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 
-def format_event_line(event: events_pb.Event) -> str:
+def format_event_line(event: pb.Event) -> str:
     """Format an event as a one-line summary, such as "12 2026-01-05T08:00:00Z courier_online courier bo"."""
     kind = event.WhichOneof("body") or ""
     body = getattr(event, kind)
@@ -28,7 +28,7 @@ def format_event_line(event: events_pb.Event) -> str:
     return f"{event.sequence} {event.time.ToJsonString()} {kind} {', '.join(subjects)}".rstrip()
 
 
-def as_data(event: events_pb.Event) -> dict[str, Any]:
+def as_data(event: pb.Event) -> dict[str, Any]:
     """Convert an event, including its body, to a JSON-serialisable dict."""
     kind = event.WhichOneof("body")
     return {
@@ -39,7 +39,7 @@ def as_data(event: events_pb.Event) -> dict[str, Any]:
     }
 
 
-def body_to_dict(event: events_pb.Event) -> dict[str, Any]:
+def body_to_dict(event: pb.Event) -> dict[str, Any]:
     """Convert an event's body to a dict using the protobuf JSON mapping, keeping the original field names.
 
     Reasons are rendered as English sentences, and secrets are redacted.

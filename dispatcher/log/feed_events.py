@@ -13,9 +13,7 @@ from dispatcher.explain.privacy import BLOCK_DIGITS
 from dispatcher.log.event_texts import body_to_dict
 from dispatcher.log.privacy.old_positions import rewrite_places, round_to_decimals
 from dispatcher.log.privacy.pseudonyms import Pseudonyms
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
 # Decimal places kept in coordinates unless the policy overrides it. Two places are about 1 km.
 DEFAULT_DECIMALS = 2
@@ -23,7 +21,7 @@ DEFAULT_DECIMALS = 2
 PURPOSE = b"change feed"
 
 
-def get_feed_decimals(policy: policy_pb.Policy) -> int:
+def get_feed_decimals(policy: pb.Policy) -> int:
     """Return the number of decimal places that a policy allows for coordinates in the feed."""
     if policy.privacy.HasField("feed_decimals"):
         return policy.privacy.feed_decimals
@@ -42,7 +40,7 @@ class FeedRedaction:
         self._names = Pseudonyms(keyed_hash(secret, PURPOSE, SECRET_BYTES))
         self.decimals = decimals
 
-    def redact(self, event: events_pb.Event) -> events_pb.Event:
+    def redact(self, event: pb.Event) -> pb.Event:
         """Redact an event in place, and return it."""
         # A newer writer may store personal data in fields that this version does not recognise.
         event.DiscardUnknownFields()  # type: ignore[attr-defined]  # missing from the stubs
@@ -51,11 +49,11 @@ class FeedRedaction:
 
         rewrite_places(event, round_to_decimals(self.decimals))
         if self.decimals < BLOCK_DIGITS:
-            for surge in find_messages(event, job_pb.JobSurge):
+            for surge in find_messages(event, pb.JobSurge):
                 surge.ClearField("cell")  # cells can be as small as a city block
         return event
 
-    def _redact_coordinates(self, event: events_pb.Event) -> None:
+    def _redact_coordinates(self, event: pb.Event) -> None:
         """Remove the request, and redact coordinates stored outside ``Position`` messages."""
         event.ClearField("request")
 
@@ -73,7 +71,7 @@ class FeedRedaction:
                 event.round_settled.ClearField(field)
 
 
-def as_json(market_id: str, event: events_pb.Event) -> bytes:
+def as_json(market_id: str, event: pb.Event) -> bytes:
     """Serialise a redacted event as a JSON message body."""
     # The Standard Webhooks specification recommends the keys "type", "timestamp" and "data".
     data: dict[str, Any] = {

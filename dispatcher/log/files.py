@@ -25,7 +25,7 @@ from dispatcher.core.messages import get_descriptor, iter_submessages
 from dispatcher.core.times import event_time_us
 from dispatcher.ledger.accounts import CASH_FARE, CASH_ON_DELIVERY
 from dispatcher.ledger.journal import CLIENT, COURIER
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 NEWER_VERSION = "was written by a newer version of gig-dispatch"
 TOO_OLD = (
@@ -48,7 +48,7 @@ DAMAGE_ERRORS = (DecodeError, ValueError, IndexError, EOFError, OSError, zlib.er
 # --- Invalid events, in files or the database
 
 
-def find_event_violation(event: events_pb.Event) -> str:
+def find_event_violation(event: pb.Event) -> str:
     """Return why an event is invalid, as a phrase such as "has no content", or an empty string if it is valid."""
     if event.WhichOneof("body") is None:
         # An event kind added in a newer version is parsed as an unknown field.
@@ -61,7 +61,7 @@ def find_event_violation(event: events_pb.Event) -> str:
     return ""
 
 
-def replay_error(market_id: str, event: events_pb.Event, error: BaseException) -> DamagedLog:
+def replay_error(market_id: str, event: pb.Event, error: BaseException) -> DamagedLog:
     """Build the error for an event that cannot be applied.
 
     The message includes the type of ``error`` and the innermost traceback frame in this project's code. It omits the
@@ -129,12 +129,12 @@ def _read_bodies(file: BinaryIO) -> Iterator[bytes]:
         offset = end
 
 
-def write_event(file: BinaryIO, event: events_pb.Event) -> None:
+def write_event(file: BinaryIO, event: pb.Event) -> None:
     """Append an event to an open file."""
     proto.serialize_length_prefixed(event, file)
 
 
-def write_log(path: Path, events: Iterable[events_pb.Event]) -> int:
+def write_log(path: Path, events: Iterable[pb.Event]) -> int:
     """Write events to a file and return how many were written."""
     count = 0
     with open_log(path, "wb") as file:
@@ -144,7 +144,7 @@ def write_log(path: Path, events: Iterable[events_pb.Event]) -> int:
     return count
 
 
-def read_log(path: Path) -> Iterator[events_pb.Event]:
+def read_log(path: Path) -> Iterator[pb.Event]:
     """Yield the events in a file. Raise LogFileError if it is empty or damaged."""
     events = read_log_part(path, 0)
     first = next(events, None)
@@ -155,7 +155,7 @@ def read_log(path: Path) -> Iterator[events_pb.Event]:
     yield from events
 
 
-def read_log_part(path: Path, after: int) -> Iterator[events_pb.Event]:
+def read_log_part(path: Path, after: int) -> Iterator[pb.Event]:
     """Yield the events in a file that starts immediately after event ``after``.
 
     Raise LogFileError if the file starts at a different event, is damaged or predates version 0.3.0.
@@ -176,7 +176,7 @@ def read_log_part(path: Path, after: int) -> Iterator[events_pb.Event]:
                 body = next(bodies, None)
                 if body is None:
                     return
-                event = events_pb.Event.FromString(body)
+                event = pb.Event.FromString(body)
             except DAMAGE_ERRORS as error:
                 raise damaged_file_error(path, after, f"damaged after event {last}: {error}") from error
 
@@ -197,10 +197,10 @@ def read_log_part(path: Path, after: int) -> Iterator[events_pb.Event]:
             yield event
 
 
-def _is_too_old(event: events_pb.Event, kind: str, serialized: bytes) -> bool:
+def _is_too_old(event: pb.Event, kind: str, serialized: bytes) -> bool:
     """Return whether an event predates version 0.3.0. Its unknown fields survive only in ``serialized``."""
     had_unknown_fields = event.ByteSize() != len(serialized)
-    if had_unknown_fields and _has_reserved_field(getattr(events_pb.Event.FromString(serialized), kind)):
+    if had_unknown_fields and _has_reserved_field(getattr(pb.Event.FromString(serialized), kind)):
         return True
 
     body = getattr(event, kind)

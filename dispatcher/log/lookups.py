@@ -12,12 +12,7 @@ from dispatcher.explain.timeline.subjects import POLICY_HISTORY_ID
 from dispatcher.ledger.accounts import TRANSFERS
 from dispatcher.log.sql import query
 from dispatcher.log.store import FROM_THE_END, to_sql_time
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.oversight_service_pb2 import PolicyPublication
-from gig.v1.webhook_service_pb2 import Webhook
+from gig.v1 import pb
 
 # --- Per-person records
 
@@ -68,7 +63,7 @@ class FoundDecision:
     decision_id: str
     person_id: str
     kind: int
-    event: events_pb.Event
+    event: pb.Event
 
     @property
     def cursor(self) -> DecisionCursor:
@@ -76,10 +71,10 @@ class FoundDecision:
         return DecisionCursor(self.event.sequence, self.kind, self.decision_id)
 
 
-async def get_job(pool: asyncpg.Pool, market_id: str, job_id: str) -> job_pb.Job | None:
+async def get_job(pool: asyncpg.Pool, market_id: str, job_id: str) -> pb.Job | None:
     """Return a job, or None if it does not exist."""
     body = await pool.fetchval(query("get_job"), market_id, job_id)
-    return None if body is None else job_pb.Job.FromString(body)
+    return None if body is None else pb.Job.FromString(body)
 
 
 async def fetch_job_numbers(pool: asyncpg.Pool, market_id: str, job_ids: Collection[str]) -> dict[str, int]:
@@ -96,20 +91,20 @@ async def list_jobs(
     limit: int,
     *,
     of_vendor: bool = False,
-) -> list[tuple[int, job_pb.Job]]:
+) -> list[tuple[int, pb.Job]]:
     """Return a client's or vendor's jobs, newest first, each with the sequence number of its first event.
 
     Only jobs whose first event precedes the sequence number ``before`` are included.
     """
     name = "list_jobs_of_vendor" if of_vendor else "list_jobs"
     rows = await pool.fetch(query(name), market_id, person_id, before, list(states), limit)
-    return [(row["entered"], job_pb.Job.FromString(row["body"])) for row in rows]
+    return [(row["entered"], pb.Job.FromString(row["body"])) for row in rows]
 
 
-async def list_newest_jobs(pool: asyncpg.Pool, market_id: str, client_id: str, limit: int) -> list[job_pb.Job]:
+async def list_newest_jobs(pool: asyncpg.Pool, market_id: str, client_id: str, limit: int) -> list[pb.Job]:
     """Return the jobs that a client has placed, newest first, excluding quotes."""
     rows = await pool.fetch(query("newest_jobs"), market_id, client_id, limit)
-    return [job_pb.Job.FromString(row["body"]) for row in rows]
+    return [pb.Job.FromString(row["body"]) for row in rows]
 
 
 async def fetch_statement(
@@ -136,19 +131,17 @@ async def fetch_statement(
 
 async def list_courier_jobs(
     pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int, job_ids: Sequence[str]
-) -> list[job_pb.Job]:
+) -> list[pb.Job]:
     """Return the courier's jobs that were active during a period or are listed in ``job_ids``, oldest first."""
     bounds = await _fetch_period_bounds(pool, market_id, courier_id, start_us, end_us)
     rows = await pool.fetch(query("tasks"), market_id, courier_id, list(job_ids), *bounds)
-    return [job_pb.Job.FromString(row["body"]) for row in rows]
+    return [pb.Job.FromString(row["body"]) for row in rows]
 
 
-async def list_handovers(
-    pool: asyncpg.Pool, market_id: str, courier_id: str, job_ids: Sequence[str]
-) -> list[events_pb.Event]:
+async def list_handovers(pool: asyncpg.Pool, market_id: str, courier_id: str, job_ids: Sequence[str]) -> list[pb.Event]:
     """Return the events in which a courier handed over any of the given jobs, oldest first."""
     rows = await pool.fetch(query("handovers"), market_id, courier_id, list(job_ids))
-    return [events_pb.Event.FromString(row["body"]) for row in rows]
+    return [pb.Event.FromString(row["body"]) for row in rows]
 
 
 async def fetch_time_by_phase(
@@ -186,18 +179,18 @@ async def list_opinions(
     return [Opinion(*row) for row in rows]
 
 
-async def fetch_job_ratings(pool: asyncpg.Pool, market_id: str, job_id: str) -> dict[int, rating_pb.Rating]:
+async def fetch_job_ratings(pool: asyncpg.Pool, market_id: str, job_id: str) -> dict[int, pb.Rating]:
     """Return a job's ratings, keyed by the rater's side (client or courier)."""
     rows = await pool.fetch(query("ratings_of_job"), market_id, job_id)
-    return {row["rater"]: rating_pb.Rating.FromString(row["body"]) for row in rows}
+    return {row["rater"]: pb.Rating.FromString(row["body"]) for row in rows}
 
 
 async def list_received_ratings(
     pool: asyncpg.Pool, market_id: str, person_id: str, before: int, limit: int
-) -> list[tuple[int, rating_pb.Rating]]:
+) -> list[tuple[int, pb.Rating]]:
     """Return a person's received ratings that precede event ``before``, newest first, with their sequence numbers."""
     rows = await pool.fetch(query("ratings_received"), market_id, person_id, before, limit)
-    return [(row["sequence"], rating_pb.Rating.FromString(row["body"])) for row in rows]
+    return [(row["sequence"], pb.Rating.FromString(row["body"])) for row in rows]
 
 
 async def list_decisions(
@@ -206,10 +199,7 @@ async def list_decisions(
     """Return a page of decisions about a person, newest first, starting after the cursor ``before``."""
     cursor = before.sequence, before.kind, before.decision_id
     rows = await pool.fetch(query("decisions"), market_id, person_id, *cursor, limit)
-    return [
-        FoundDecision(row["decision_id"], person_id, row["kind"], events_pb.Event.FromString(row["body"]))
-        for row in rows
-    ]
+    return [FoundDecision(row["decision_id"], person_id, row["kind"], pb.Event.FromString(row["body"])) for row in rows]
 
 
 async def get_decision(
@@ -219,23 +209,23 @@ async def get_decision(
     row = await pool.fetchrow(query("decision"), market_id, decision_id, person_id)
     if row is None:
         return None
-    return FoundDecision(decision_id, row["person_id"], row["kind"], events_pb.Event.FromString(row["body"]))
+    return FoundDecision(decision_id, row["person_id"], row["kind"], pb.Event.FromString(row["body"]))
 
 
-async def get_review(pool: asyncpg.Pool, market_id: str, review_id: str) -> transparency_pb.Review | None:
+async def get_review(pool: asyncpg.Pool, market_id: str, review_id: str) -> pb.Review | None:
     """Return an open or decided review, or None if it does not exist."""
     body = await pool.fetchval(query("get_review"), market_id, review_id)
-    return None if body is None else transparency_pb.Review.FromString(body)
+    return None if body is None else pb.Review.FromString(body)
 
 
-async def list_decision_reviews(pool: asyncpg.Pool, market_id: str, decision_id: str) -> list[transparency_pb.Review]:
+async def list_decision_reviews(pool: asyncpg.Pool, market_id: str, decision_id: str) -> list[pb.Review]:
     """Return the reviews of a decision."""
     rows = await pool.fetch(query("reviews_of_decision"), market_id, decision_id)
-    return [transparency_pb.Review.FromString(row["body"]) for row in rows]
+    return [pb.Review.FromString(row["body"]) for row in rows]
 
 
 async def find_reviews_with_conflict(
-    pool: asyncpg.Pool, market_id: str, person_id: str, reviews: Sequence[transparency_pb.Review]
+    pool: asyncpg.Pool, market_id: str, person_id: str, reviews: Sequence[pb.Review]
 ) -> frozenset[str]:
     """Return the IDs of the reviews in which a person has a conflict of interest.
 
@@ -251,17 +241,15 @@ async def find_reviews_with_conflict(
         [review.decision_id for review in reviews],
         [review.subject_id for review in reviews],
         # A price decision is recorded for the job's client and for every courier who was offered the job.
-        transparency_pb.DECISION_KIND_PRICE,
+        pb.DECISION_KIND_PRICE,
     )
     return frozenset(row["review_id"] for row in rows)
 
 
-async def list_reviews(
-    pool: asyncpg.Pool, market_id: str, before: int, limit: int
-) -> list[tuple[int, transparency_pb.Review]]:
+async def list_reviews(pool: asyncpg.Pool, market_id: str, before: int, limit: int) -> list[tuple[int, pb.Review]]:
     """Return open and decided reviews, newest first, each with the sequence number of the event that opened it."""
     rows = await pool.fetch(query("reviews"), market_id, before, limit)
-    return [(row["opened"], transparency_pb.Review.FromString(row["body"])) for row in rows]
+    return [(row["opened"], pb.Review.FromString(row["body"])) for row in rows]
 
 
 # --- Searches and histories, for operators
@@ -330,29 +318,31 @@ async def find_people_by_text(pool: asyncpg.Pool, market_id: str, condition: str
 
 async def fetch_history(
     pool: asyncpg.Pool, market_id: str, job_or_person_id: str, before: int, limit: int | None, *, of_job: bool
-) -> list[events_pb.Event]:
+) -> list[pb.Event]:
     """Return a job's or person's events that precede the sequence number ``before``, newest first."""
     name = "history_of_job" if of_job else "history_of_person"
     rows = await pool.fetch(query(name), market_id, job_or_person_id, before, limit)
-    return [events_pb.Event.FromString(row["body"]) for row in rows]
+    return [pb.Event.FromString(row["body"]) for row in rows]
 
 
-async def fetch_policy_history(pool: asyncpg.Pool, market_id: str, file_id: str) -> list[PolicyPublication]:
+async def fetch_policy_history(pool: asyncpg.Pool, market_id: str, file_id: str) -> list[pb.PolicyPublication]:
     """Return the market's initial policy and all indexed policy publications, oldest first.
 
     Version 0.3.0 did not index publications. Version 0.4.0 indexed them by file, so those for ``file_id`` are included.
     """
     history = []
     for row in await pool.fetch(query("policy_history"), market_id, [POLICY_HISTORY_ID, file_id]):
-        event = events_pb.Event.FromString(row["body"])
+        event = pb.Event.FromString(row["body"])
         body = event.policy_set if event.HasField("policy_set") else event.policy_announced
-        history.append(PolicyPublication(policy=body.policy, file_id=body.file_id))
+        history.append(pb.PolicyPublication(policy=body.policy, file_id=body.file_id))
         if event.HasField("policy_announced"):
             history[-1].policy.ClearField("version")
     return history
 
 
-async def list_webhooks(pool: asyncpg.Pool, market_id: str, client_id: str) -> list[Webhook]:
+async def list_webhooks(pool: asyncpg.Pool, market_id: str, client_id: str) -> list[pb.Webhook]:
     """Return a client's webhook, or all webhooks if ``client_id`` is empty. Secrets are omitted."""
     rows = await pool.fetch(query("webhooks"), market_id, client_id)
-    return [Webhook(**{name: row[name] for name in Webhook.DESCRIPTOR.fields_by_name if name in row}) for row in rows]
+    return [
+        pb.Webhook(**{name: row[name] for name in pb.Webhook.DESCRIPTOR.fields_by_name if name in row}) for row in rows
+    ]

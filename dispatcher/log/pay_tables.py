@@ -14,7 +14,7 @@ from dispatcher.log.projections import Rows, write_pay
 from dispatcher.log.sql import Connection, fetch_only_row, query, transaction
 from dispatcher.log.store import MIGRATION_LIMIT_S, READ_BATCH, LogReader, LogStore
 from dispatcher.log.verification import MAX_LISTED_VIOLATIONS
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 # The tables written by ``write_pay``, mapped to their person ID column.
 TABLES = {"account_entry": "person_id", "pay_line": "worker_id", "shift": "courier_id", "review_opinion": "reviewer_id"}
@@ -38,9 +38,9 @@ class PayTableCheck:
         self.unprojected_events = 0
         self._connection = connection
         self._last_sequence = last_sequence
-        self._events: list[events_pb.Event] = []
+        self._events: list[pb.Event] = []
 
-    async def add(self, event: events_pb.Event) -> None:
+    async def add(self, event: pb.Event) -> None:
         """Add the expected rows for an event."""
         if event.WhichOneof("body") not in _KINDS:
             return

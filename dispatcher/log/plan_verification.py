@@ -8,10 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 UNITS = ("persons", "parcels", "grams", "wheelchairs")
 # Reservations may overlap by this many seconds, because minor corrections can make a reserved job slightly longer.
@@ -39,12 +36,12 @@ class _Job:
     done: int
 
     @classmethod
-    def from_job(cls, job: job_pb.Job) -> _Job:
-        route = [stop for stop in job.stops if stop.state != job_pb.STOP_STATE_REMOVED]
+    def from_job(cls, job: pb.Job) -> _Job:
+        route = [stop for stop in job.stops if stop.state != pb.STOP_STATE_REMOVED]
 
         exchanges = []
         for stop in route[:-1]:
-            if stop.state == job_pb.STOP_STATE_FAILED:
+            if stop.state == pb.STOP_STATE_FAILED:
                 exchanges.append((EMPTY, EMPTY))
             else:
                 exchanges.append((_to_amounts(stop.unloaded), _to_amounts(stop.loaded)))
@@ -58,7 +55,7 @@ class _Job:
         )
 
         for rank, stop in enumerate(route):
-            if stop.purpose == job_pb.STOP_PURPOSE_HANDOVER:  # the next courier carries nothing until this stop
+            if stop.purpose == pb.STOP_PURPOSE_HANDOVER:  # the next courier carries nothing until this stop
                 load = record.aboard(rank)
                 record.exchanges[: rank + 1] = [(EMPTY, EMPTY)] * rank + [(EMPTY, load)]
         return record
@@ -87,15 +84,15 @@ class PlanChecker:
     # courier ID -> vehicle capacity
     capacities: dict[str, Amounts] = field(default_factory=dict)
     # courier ID -> stops in the open offer and in the latest plan; some may already be finished
-    offered: dict[str, list[job_pb.PlanStop]] = field(default_factory=dict)
-    plans: dict[str, list[job_pb.PlanStop]] = field(default_factory=dict)
+    offered: dict[str, list[pb.PlanStop]] = field(default_factory=dict)
+    plans: dict[str, list[pb.PlanStop]] = field(default_factory=dict)
     # job ID -> courier who accepted or reserved the job
     held_by: dict[str, str] = field(default_factory=dict)
     reserved_by: dict[str, str] = field(default_factory=dict)
     # Jobs whose reservation may overlap others, because an operator chose the courier or it survives job changes
     pinned: set[str] = field(default_factory=set)
 
-    def check(self, event: events_pb.Event) -> Iterator[str]:
+    def check(self, event: pb.Event) -> Iterator[str]:
         """Yield an error message for each invariant that the event violates."""
         name = event.WhichOneof("body") or ""
         for violation in self._check(getattr(event, name)):
@@ -103,37 +100,37 @@ class PlanChecker:
 
     def _check(self, body: object) -> Iterator[str]:
         match body:
-            case events_pb.CourierOnline():
+            case pb.CourierOnline():
                 self.capacities[body.courier_id] = _to_amounts(body.profile.capacity)
-            case events_pb.JobPlaced() | events_pb.JobQueued() if body.HasField("job"):
+            case pb.JobPlaced() | pb.JobQueued() if body.HasField("job"):
                 self.jobs[body.job.job_id] = _Job.from_job(body.job)
-            case events_pb.JobHandedOver():
+            case pb.JobHandedOver():
                 self._free(body.job_id)
                 self.jobs[body.job_id] = _Job.from_job(body.job)
-            case events_pb.StopChanged():
+            case pb.StopChanged():
                 yield from self._check_change(body)
-            case events_pb.OfferMade():
+            case pb.OfferMade():
                 self.offered[body.offer.courier_id] = list(body.offer.plan)
-            case events_pb.OfferAnswered():
+            case pb.OfferAnswered():
                 offered = self.offered.pop(body.courier_id, [])
-                if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED:
+                if body.outcome == pb.OFFER_OUTCOME_ACCEPTED:
                     self.held_by.update(dict.fromkeys(body.job_ids, body.courier_id))
                     self.plans[body.courier_id] = list(body.plan or offered)
                     yield from self._check_capacity(body.courier_id, EMPTY, self._compute_peak_load(body.courier_id))
-            case events_pb.JobPickedUp() | events_pb.StopReported() if body.job_id in self.jobs:
+            case pb.JobPickedUp() | pb.StopReported() if body.job_id in self.jobs:
                 yield from self._check_report(body)
-            case events_pb.ReadyReported() | events_pb.StopChosen() if body.plan and body.job_id in self.held_by:
+            case pb.ReadyReported() | pb.StopChosen() if body.plan and body.job_id in self.held_by:
                 self.plans[self.held_by[body.job_id]] = list(body.plan)
-            case events_pb.ReservationOffered() if body.offer.intervention_decision_id:
+            case pb.ReservationOffered() if body.offer.intervention_decision_id:
                 self.pinned.add(body.job_id)
-            case events_pb.ReservationConfirmed() if body.paid_by_hour:
+            case pb.ReservationConfirmed() if body.paid_by_hour:
                 self.pinned.add(body.job_id)
-            case events_pb.ReservationAnswered() if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED:
+            case pb.ReservationAnswered() if body.outcome == pb.OFFER_OUTCOME_ACCEPTED:
                 self.reserved_by[body.job_id] = body.courier_id
                 yield from self._check_overlaps(body.job_id)
-            case events_pb.JobReleased() | events_pb.ReservationEnded() | events_pb.JobQueued():
+            case pb.JobReleased() | pb.ReservationEnded() | pb.JobQueued():
                 self._free(body.job_id)
-            case events_pb.JobCompleted() | events_pb.JobFailed() | events_pb.JobCancelled() | events_pb.JobExpired():
+            case pb.JobCompleted() | pb.JobFailed() | pb.JobCancelled() | pb.JobExpired():
                 self._free(body.job_id)
                 self.jobs.pop(body.job_id, None)
 
@@ -142,7 +139,7 @@ class PlanChecker:
         self.reserved_by.pop(job_id, None)
         self.pinned.discard(job_id)
 
-    def _check_change(self, body: events_pb.StopChanged) -> Iterator[str]:
+    def _check_change(self, body: pb.StopChanged) -> Iterator[str]:
         job_id = body.job.job_id
         courier_id = body.job.courier_id
         before = self._compute_peak_load(courier_id)
@@ -153,19 +150,19 @@ class PlanChecker:
             yield from self._check_capacity(courier_id, before, self._compute_peak_load(courier_id))
         yield from self._check_overlaps(job_id)
 
-    def _check_report(self, body: events_pb.JobPickedUp | events_pb.StopReported) -> Iterator[str]:
+    def _check_report(self, body: pb.JobPickedUp | pb.StopReported) -> Iterator[str]:
         job = self.jobs[body.job_id]
         before = self._compute_load(self._count_ended_stops(body.courier_id))
 
-        if isinstance(body, events_pb.JobPickedUp):
+        if isinstance(body, pb.JobPickedUp):
             job.done = 1
         else:
             rank = job.ranks.get(body.stop, 0)
             if not 0 < rank < len(job.exchanges):  # the courier is at the last stop
                 job.done = len(job.exchanges)
-            elif body.step != courier_pb.PROGRESS_STEP_ARRIVED:
+            elif body.step != pb.PROGRESS_STEP_ARRIVED:
                 job.done = rank + 1
-                if body.step == courier_pb.PROGRESS_STEP_FAILED:
+                if body.step == pb.PROGRESS_STEP_FAILED:
                     job.exchanges[rank] = EMPTY, EMPTY
 
         if body.plan:
@@ -224,5 +221,5 @@ class PlanChecker:
                     yield f"courier {courier_id} has reserved overlapping jobs {other} and {job_id}"
 
 
-def _to_amounts(load: types_pb.Load) -> Amounts:
+def _to_amounts(load: pb.Load) -> Amounts:
     return load.persons, load.parcels, load.weight_grams, load.wheelchairs

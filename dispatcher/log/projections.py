@@ -30,9 +30,7 @@ from dispatcher.ledger.journal import select_statement_legs
 from dispatcher.log.account_entries import Entries
 from dispatcher.log.sql import Connection, query, short_transaction
 from dispatcher.log.store import LogStore
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 
 
 @dataclass(slots=True, kw_only=True)
@@ -43,7 +41,7 @@ class Rows:
     """
 
     sequence: int = 0
-    jobs: dict[str, job_pb.Job] = field(default_factory=dict)
+    jobs: dict[str, pb.Job] = field(default_factory=dict)
     # The sequence number of each job's first event in this batch. Used only for new jobs.
     entered: dict[str, int] = field(default_factory=dict)
     clients: set[str] = field(default_factory=set)
@@ -65,15 +63,13 @@ class Rows:
     # sequence, person_id, decision_id, kind, job_id
     decisions: list[tuple[int, str, str, int, str]] = field(default_factory=list)
     # review_id -> review, and the sequence numbers of its first and last events in this batch
-    reviews: dict[str, tuple[transparency_pb.Review, int, int]] = field(default_factory=dict)
+    reviews: dict[str, tuple[pb.Review, int, int]] = field(default_factory=dict)
     # sequence, time, role, method, subject_id
     accesses: list[tuple[int, int, str, str, str]] = field(default_factory=list)
     # sequence, reviewer_id, review_id, time, microseconds spent, outcome
     opinions: list[tuple[int, str, str, int, int, int]] = field(default_factory=list)
 
-    def add(
-        self, event: events_pb.Event, kind: str, jobs: Sequence[job_pb.Job], phases: Sequence[tuple[str, int]] = ()
-    ) -> None:
+    def add(self, event: pb.Event, kind: str, jobs: Sequence[pb.Job], phases: Sequence[tuple[str, int]] = ()) -> None:
         """Add the rows for an event.
 
         Args:
@@ -132,16 +128,16 @@ class Rows:
         _, opened, _ = self.reviews.get(body.review.review_id, (None, sequence, None))
         self.reviews[body.review.review_id] = body.review, opened, sequence
 
-    def _add_opinion(self, sequence: int, body: events_pb.ReviewOpinionGiven, at_us: int) -> None:
+    def _add_opinion(self, sequence: int, body: pb.ReviewOpinionGiven, at_us: int) -> None:
         opinion = body.opinion
         spent = duration_us(opinion.time_spent)
         self.opinions.append((sequence, opinion.reviewer_id, body.review_id, at_us, spent, opinion.outcome))
 
-    def _add_access(self, sequence: int, body: events_pb.DataAccessed, at_us: int) -> None:
+    def _add_access(self, sequence: int, body: pb.DataAccessed, at_us: int) -> None:
         subjects = get_accessed_people(body)
         self.accesses += [(sequence, at_us, body.role, body.method, subject_id) for subject_id in subjects]
 
-    def _add_pay(self, event: events_pb.Event, body: Any, at_us: int) -> None:
+    def _add_pay(self, event: pb.Event, body: Any, at_us: int) -> None:
         """Add pay lines for couriers and reviewers, and a line for every personal transfer."""
         job_id, review_id = get_posting_subjects(body)
         for number, leg in enumerate(select_statement_legs(body.postings)):

@@ -41,8 +41,7 @@ from dispatcher.log.sql import (
     short_transaction,
     transaction,
 )
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import pb
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -159,7 +158,7 @@ class LogReader:
         self.database = database
         self.market_id = market_id
 
-    async def read(self, after: int = 0) -> AsyncIterator[events_pb.Event]:
+    async def read(self, after: int = 0) -> AsyncIterator[pb.Event]:
         """Yield the events with sequence numbers greater than ``after``, in order."""
         while True:
             rows = await self.database.fetch(query("read"), self.market_id, after, READ_BATCH)
@@ -169,18 +168,18 @@ class LogReader:
             if len(rows) < READ_BATCH:
                 return
 
-    async def read_batch(self, after: int, count: int = READ_BATCH) -> list[events_pb.Event]:
+    async def read_batch(self, after: int, count: int = READ_BATCH) -> list[pb.Event]:
         """Return up to ``count`` events following the sequence number ``after``."""
         rows = await self.database.fetch(query("read"), self.market_id, after, count)
         return [self.parse_event(self.market_id, row["sequence"], row["body"]) for row in rows]
 
-    async def read_among(self, sequences: Sequence[int]) -> list[events_pb.Event]:
+    async def read_among(self, sequences: Sequence[int]) -> list[pb.Event]:
         """Return the events with the given sequence numbers, in order."""
         rows = await self.database.fetch(query("events_among"), self.market_id, sequences)
         return [self.parse_event(self.market_id, row["sequence"], row["body"]) for row in rows]
 
     @staticmethod
-    def parse_event(market_id: str, sequence: int, body: bytes) -> events_pb.Event:
+    def parse_event(market_id: str, sequence: int, body: bytes) -> pb.Event:
         """Parse and validate a stored event.
 
         Raises:
@@ -188,7 +187,7 @@ class LogReader:
             NewerLog: The event type is unknown to this version of the server.
         """
         try:
-            event = events_pb.Event.FromString(body)
+            event = pb.Event.FromString(body)
         except DecodeError as error:
             raise DamagedLog(market_id, sequence, "unreadable", "the row does not contain an event") from error
 
@@ -200,12 +199,12 @@ class LogReader:
             raise DamagedLog(market_id, sequence, event.WhichOneof("body") or "unreadable", f"it {violation}")
         return event
 
-    async def event(self, sequence: int) -> events_pb.Event:
+    async def event(self, sequence: int) -> pb.Event:
         """Return the event with the given sequence number, or raise NotFound."""
         body = await self.database.fetchval(query("event"), self.market_id, sequence)
         if body is None:
             raise NotFound("event", str(sequence))
-        return events_pb.Event.FromString(body)
+        return pb.Event.FromString(body)
 
     async def length(self) -> int:
         """Return the sequence number of the last event in the log, or 0 for an unknown market."""
@@ -215,13 +214,13 @@ class LogReader:
         """Return the sequence numbers of the stored snapshots, newest first."""
         return [row["sequence"] for row in await self.database.fetch(query("snapshot_sequences"), self.market_id)]
 
-    async def latest_snapshot(self, before: int = FROM_THE_END) -> tuple[snapshot_pb.MarketSnapshot, str] | None:
+    async def latest_snapshot(self, before: int = FROM_THE_END) -> tuple[pb.MarketSnapshot, str] | None:
         """Return the market state and measures from the last snapshot taken before sequence ``before``, or None."""
         row = await self.database.fetchrow(query("snapshot_before"), self.market_id, before)
         if row is None:
             return None
 
-        market = snapshot_pb.MarketSnapshot.FromString(zlib.decompress(row["body"]))
+        market = pb.MarketSnapshot.FromString(zlib.decompress(row["body"]))
         return market, zlib.decompress(row["measures"]).decode()
 
 
@@ -304,7 +303,7 @@ class LogStore(LogReader):
         """Mark the restore as complete, so that the market can be served."""
         self.epoch = await self.pool.fetchval(query("end_restore"), self.market_id, self.epoch)
 
-    async def append(self, events: Sequence[events_pb.Event]) -> None:
+    async def append(self, events: Sequence[pb.Event]) -> None:
         """Append events durably. They must follow ``last_sequence`` without a gap.
 
         Raises:
@@ -337,7 +336,7 @@ class LogStore(LogReader):
         with suppress(asyncpg.InterfaceError):  # the append has already finished
             connection.terminate()
 
-    async def _insert(self, events: Sequence[events_pb.Event], connection: Connection) -> None:
+    async def _insert(self, events: Sequence[pb.Event], connection: Connection) -> None:
         first = events[0].sequence
         last = events[-1].sequence
         status = await connection.execute(
@@ -447,7 +446,7 @@ class LogUpdate:
     rewrite_sequence: int
     rows: Sequence[tuple[int, bytes]]
 
-    def events(self, market_id: str) -> list[events_pb.Event]:
+    def events(self, market_id: str) -> list[pb.Event]:
         """Parse the rows into events. Raise DamagedLog or NewerLog if any of them is unusable."""
         return [LogReader.parse_event(market_id, sequence, body) for sequence, body in self.rows]
 

@@ -15,15 +15,11 @@ from dispatcher.ledger.journal import compute_imbalance
 from dispatcher.ledger.ledger_check import LedgerCheck
 from dispatcher.log.ack_log import Ack, AckCheck
 from dispatcher.log.plan_verification import PlanChecker
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
-SET_BY_HUMANS = (policy_pb.STANDING_LEVEL_RESTRICTED, policy_pb.STANDING_LEVEL_ENDED)
-ACCEPTED = courier_pb.OFFER_OUTCOME_ACCEPTED
-TAKEN = courier_pb.OFFER_OUTCOME_TAKEN
+SET_BY_HUMANS = (pb.STANDING_LEVEL_RESTRICTED, pb.STANDING_LEVEL_ENDED)
+ACCEPTED = pb.OFFER_OUTCOME_ACCEPTED
+TAKEN = pb.OFFER_OUTCOME_TAKEN
 
 # For each event type, the job states that allow it and the resulting state. The states are simpler than the market's.
 _TRANSITIONS: dict[str, tuple[frozenset[str], str]] = require_known_keys(
@@ -94,7 +90,7 @@ class LogChecker:
     time: tuple[int, int] = (0, 0)
     plans: PlanChecker = field(default_factory=PlanChecker)
 
-    def check(self, event: events_pb.Event) -> Iterator[str]:
+    def check(self, event: pb.Event) -> Iterator[str]:
         """Yield a message for each invariant that the event violates."""
         name = event.WhichOneof("body") or ""
         body = getattr(event, name)
@@ -106,7 +102,7 @@ class LogChecker:
         if postings is not None and compute_imbalance(postings):
             yield f"event {event.sequence} ({name}): the postings add up to {compute_imbalance(postings)}, not to zero"
 
-    def _check_order(self, event: events_pb.Event) -> Iterator[str]:
+    def _check_order(self, event: pb.Event) -> Iterator[str]:
         time = (event.time.seconds, event.time.nanos)
         if event.sequence != self.sequence + 1:
             yield f"follows event {self.sequence}"
@@ -123,16 +119,16 @@ class LogChecker:
                 yield "reports a step that happens after the report"
 
     def _check_job(self, name: str, body: object) -> Iterator[str]:
-        if isinstance(body, events_pb.OfferAnswered):
+        if isinstance(body, pb.OfferAnswered):
             for job_id in body.job_ids:
                 yield from self._check_answered(job_id, body)
-        elif isinstance(body, events_pb.OfferMade) and any(offered.handed_over for offered in body.offer.jobs):
+        elif isinstance(body, pb.OfferMade) and any(offered.handed_over for offered in body.offer.jobs):
             for offered in body.offer.jobs:
                 if not offered.handed_over:
                     yield from self._check_transition(name, offered.job_id)
                 elif self.jobs.get(offered.job_id) != "handed over":
                     yield f"job {offered.job_id} is not handed over"
-        elif isinstance(body, events_pb.OfferMade):
+        elif isinstance(body, pb.OfferMade):
             for job_id in _job_ids(body):
                 others = self.offers_by_job.get(job_id)
                 joins_wave = others and others.issubset(body.offer.wave_offer_ids)
@@ -143,7 +139,7 @@ class LogChecker:
             for job_id in _job_ids(body):
                 yield from self._check_transition(name, job_id)
 
-    def _check_answered(self, job_id: str, body: events_pb.OfferAnswered) -> Iterator[str]:
+    def _check_answered(self, job_id: str, body: pb.OfferAnswered) -> Iterator[str]:
         """Check that the job's state allows this answer to an offer, then advance the state."""
         before = self.jobs.get(job_id)
         others = self._close_offer(job_id, body.offer_id)
@@ -184,72 +180,72 @@ class LogChecker:
 
     def _check_people(self, body: object) -> Iterator[str]:
         match body:
-            case events_pb.PolicySet():
+            case pb.PolicySet():
                 sharing = body.policy.matching.sharing
                 limit = sharing.jobs_per_courier if sharing.under_way else sharing.jobs_per_offer
                 self.max_jobs = max(limit, 1)
-            case events_pb.JobPlaced() | events_pb.StopChanged() if body.job.goods == types_pb.GOODS_PARCEL:
+            case pb.JobPlaced() | pb.StopChanged() if body.job.goods == pb.GOODS_PARCEL:
                 self.parcels.add(body.job.job_id)
-            case events_pb.StandingChanged():
+            case pb.StandingChanged():
                 change = body.change
                 if change.after in SET_BY_HUMANS and not (change.decided_by and change.reason):
                     yield f"the account of {change.person_id} is restricted or ended without a named human and a reason"
-            case events_pb.JobRated():
+            case pb.JobRated():
                 rating_key = (body.rating.job_id, body.rating.rater)
                 if rating_key in self.rated:
                     yield f"job {body.rating.job_id} is rated twice by the same side"
                 self.rated.add(rating_key)
-            case events_pb.CourierOnline():
+            case pb.CourierOnline():
                 if body.courier_id in self.jobs_by_courier:
                     yield f"courier {body.courier_id} is already online"
                 self.jobs_by_courier[body.courier_id] = {
                     job_id for job_id in self.kept if self.courier_by_job.get(job_id) == body.courier_id
                 }
-            case events_pb.GoodsKept():
+            case pb.GoodsKept():
                 if self.courier_by_job.get(body.job_id) != body.courier_id or self.jobs[body.job_id] != "aboard":
                     yield f"courier {body.courier_id} does not have the goods of job {body.job_id}"
                 if body.keeper:
                     self.kept.add(body.job_id)
                 else:
                     self.kept.discard(body.job_id)
-            case events_pb.CourierOffline():
+            case pb.CourierOffline():
                 held_jobs = self.jobs_by_courier.pop(body.courier_id, None)
                 if held_jobs is None or held_jobs - self.kept or body.courier_id in self.offer_by_courier:
                     yield f"courier {body.courier_id} goes offline twice, or with a job or an offer"
-            case events_pb.OfferMade():
+            case pb.OfferMade():
                 yield from self._check_offer(body.offer)
-            case events_pb.OfferAnswered():
+            case pb.OfferAnswered():
                 yield from self._check_answer(body)
-            case events_pb.CourierArrived() | events_pb.JobPickedUp() | events_pb.StopReported():
+            case pb.CourierArrived() | pb.JobPickedUp() | pb.StopReported():
                 if self.courier_by_job.get(body.job_id) != body.courier_id:
                     yield f"courier {body.courier_id} does not hold job {body.job_id}"
-            case events_pb.JobReleased() | events_pb.JobHandedOver() | events_pb.JobCompleted() | events_pb.JobFailed():
+            case pb.JobReleased() | pb.JobHandedOver() | pb.JobCompleted() | pb.JobFailed():
                 if self.courier_by_job.pop(body.job_id, None) != body.courier_id:
                     yield f"courier {body.courier_id} does not hold job {body.job_id}"
                 self.jobs_by_courier.get(body.courier_id, set()).discard(body.job_id)
                 self.kept.discard(body.job_id)
-            case events_pb.ReservationAnswered() if body.outcome == ACCEPTED:
+            case pb.ReservationAnswered() if body.outcome == ACCEPTED:
                 first_courier_id = self.reserved_by.setdefault(body.job_id, body.courier_id)
                 if first_courier_id != body.courier_id:
                     yield f"courier {first_courier_id} has already reserved job {body.job_id}"
-            case events_pb.ReservationConfirmed() | events_pb.ReservationEnded():
+            case pb.ReservationConfirmed() | pb.ReservationEnded():
                 if self.reserved_by.get(body.job_id) != body.courier_id:
                     yield f"courier {body.courier_id} has not reserved job {body.job_id}"
-                if isinstance(body, events_pb.ReservationEnded):
+                if isinstance(body, pb.ReservationEnded):
                     self.reserved_by.pop(body.job_id, None)
-            case events_pb.JobQueued():
+            case pb.JobQueued():
                 self.reserved_by.pop(body.job_id, None)
-            case events_pb.JobCancelled():
+            case pb.JobCancelled():
                 holder = self.courier_by_job.pop(body.job_id, None)
                 if holder is not None:
                     self.jobs_by_courier.get(holder, set()).discard(body.job_id)
             case _:
                 return
 
-    def _check_offer(self, offer: offer_pb.Offer) -> Iterator[str]:
+    def _check_offer(self, offer: pb.Offer) -> Iterator[str]:
         jobs = tuple(offered.job_id for offered in offer.jobs)
         # An operator may assign one more ride to a driver who is already busy.
-        has_ride = any(offered.kind == types_pb.JOB_KIND_RIDE for offered in offer.jobs)
+        has_ride = any(offered.kind == pb.JOB_KIND_RIDE for offered in offer.jobs)
         max_jobs = self.max_jobs + bool(offer.intervention_decision_id and has_ride)
         if offer.courier_id not in self.jobs_by_courier or offer.courier_id in self.offer_by_courier:
             yield f"courier {offer.courier_id} is not free for an offer"
@@ -259,7 +255,7 @@ class LogChecker:
         self.offer_by_courier[offer.courier_id] = offer.offer_id
         self.open_offers[offer.offer_id] = (jobs, offer.courier_id)
 
-    def _check_answer(self, body: events_pb.OfferAnswered) -> Iterator[str]:
+    def _check_answer(self, body: pb.OfferAnswered) -> Iterator[str]:
         if self.open_offers.pop(body.offer_id, None) != (tuple(body.job_ids), body.courier_id):
             yield f"offer {body.offer_id} is not open for this courier and these jobs"
 
@@ -270,9 +266,9 @@ class LogChecker:
 
 
 def _job_ids(body: object) -> list[str]:
-    if isinstance(body, events_pb.OfferMade):
+    if isinstance(body, pb.OfferMade):
         return [offered.job_id for offered in body.offer.jobs]
-    if isinstance(body, events_pb.JobQuoted | events_pb.JobPlaced):
+    if isinstance(body, pb.JobQuoted | pb.JobPlaced):
         return [body.job.job_id]
     return [str(getattr(body, "job_id", ""))]
 
@@ -296,7 +292,7 @@ class LogVerifier:
     _checker: LogChecker = field(default_factory=LogChecker)
     _ledger: LedgerCheck = field(default_factory=LedgerCheck)
 
-    def check(self, event: events_pb.Event) -> None:
+    def check(self, event: pb.Event) -> None:
         """Verify one event."""
         self.events += 1
         # Both checks report unbalanced postings with the same message, so remove duplicates.
@@ -319,7 +315,7 @@ class LogVerifier:
                 self.first_violations.append(violation)
 
 
-async def verify_log(events: AsyncIterable[events_pb.Event], acks: Iterable[Ack] = ()) -> LogVerifier:
+async def verify_log(events: AsyncIterable[pb.Event], acks: Iterable[Ack] = ()) -> LogVerifier:
     """Verify an entire log, and check that it contains every acknowledged write."""
     verifier = LogVerifier(AckCheck([*acks]))
     async for event in events:

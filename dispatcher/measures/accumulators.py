@@ -7,7 +7,7 @@ An accumulator is a dataclass whose fields have defaults. Its methods declare th
         sent: int = 0
 
         @on("nudge_sent")
-        def count(self, _body: events_pb.NudgeSent, _records: Records) -> None:
+        def count(self, _body: pb.NudgeSent, _records: Records) -> None:
             self.sent += 1
 
 A measure specifies its accumulator in its declaration and reads it with ``reading[Nudges].sent``. Handlers run after

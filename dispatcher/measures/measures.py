@@ -21,7 +21,7 @@ from dispatcher.measures.recording.handlers import RECORDING
 from dispatcher.measures.records.paced_time import PacedTime
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.window import Window
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 # Bump this when the counting logic of a record or accumulator changes but its fields do not.
 VERSION = 8
@@ -102,7 +102,7 @@ class Measures:
         """The sequence number of the last event applied."""
         return self.records.sequence
 
-    def apply(self, event: events_pb.Event) -> None:
+    def apply(self, event: pb.Event) -> None:
         """Apply the next event from the log.
 
         Raises:

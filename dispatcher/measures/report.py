@@ -15,12 +15,12 @@ from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.window import WHOLE_LOG, Window
 from dispatcher.measures.registry import CATALOGUE
 from dispatcher.measures.units import Unit
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 # --- Values as JSON
 
 
-def compute_reading(events: Iterable[events_pb.Event], window: Window = WHOLE_LOG) -> Reading:
+def compute_reading(events: Iterable[pb.Event], window: Window = WHOLE_LOG) -> Reading:
     """Replay ``events`` and return a reading for the window. The events must start at the beginning of the log."""
     measures = Measures(window=window)
     for event in events:

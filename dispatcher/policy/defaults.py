@@ -13,15 +13,12 @@ from google.protobuf.message import Message
 from dispatcher.core.messages import copy_message
 from dispatcher.core.time_zones import load_logged_zone, parse_time_zone
 from dispatcher.core.times import SECOND, duration_us
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # --- Time zone
 
 
-def get_policy_time_zone(policy: policy_pb.Policy, rules: bytes = b"") -> ZoneInfo:
+def get_policy_time_zone(policy: pb.Policy, rules: bytes = b"") -> ZoneInfo:
     """Return a policy's time zone, which defaults to UTC. Raise InvalidField if the zone is unknown.
 
     ``rules`` contains the zone's rules as recorded in the log. If it is empty, the local time zone database is used.
@@ -33,21 +30,21 @@ def get_policy_time_zone(policy: policy_pb.Policy, rules: bytes = b"") -> ZoneIn
     return ZoneInfo("UTC")
 
 
-def time_zone_after(event: events_pb.Event, before: tzinfo) -> tzinfo:
+def time_zone_after(event: pb.Event, before: tzinfo) -> tzinfo:
     """Return a market's time zone after an event, for log readers that do not rebuild the market's state."""
     return get_policy_time_zone(event.policy_set.policy) if event.HasField("policy_set") else before
 
 
 # --- Vehicles
 
-Row = TypeVar("Row", policy_pb.VehicleCapacity, policy_pb.VehicleCost, policy_pb.VehicleSpeed)
+Row = TypeVar("Row", pb.VehicleCapacity, pb.VehicleCost, pb.VehicleSpeed)
 
 
-def by_vehicle(rows: Iterable[Row]) -> dict[types_pb.VehicleType.ValueType, Row]:
+def by_vehicle(rows: Iterable[Row]) -> dict[pb.VehicleType.ValueType, Row]:
     """Index a policy table's rows by vehicle type. Cargo bikes fall back to the bicycle row."""
     rows_by_type = {row.vehicle_type: row for row in rows}
-    if types_pb.VEHICLE_TYPE_BICYCLE in rows_by_type:
-        rows_by_type.setdefault(types_pb.VEHICLE_TYPE_CARGO_BIKE, rows_by_type[types_pb.VEHICLE_TYPE_BICYCLE])
+    if pb.VEHICLE_TYPE_BICYCLE in rows_by_type:
+        rows_by_type.setdefault(pb.VEHICLE_TYPE_CARGO_BIKE, rows_by_type[pb.VEHICLE_TYPE_BICYCLE])
     return rows_by_type
 
 
@@ -69,7 +66,7 @@ LATE_REPORT_US = 2 * 3600 * SECOND
 RESERVATION_NOTICE_US = 60 * 60 * SECOND
 
 
-def reservation_notice_us(jobs: policy_pb.JobPolicy) -> int:
+def reservation_notice_us(jobs: pb.JobPolicy) -> int:
     """Return the notice, in microseconds before pickup, below which cancelling a reserved job counts as late."""
     if jobs.HasField("reservation_notice"):
         return duration_us(jobs.reservation_notice)
@@ -82,7 +79,7 @@ def reservation_notice_us(jobs: policy_pb.JobPolicy) -> int:
 SECOND_ATTEMPT_PAUSE_US = 10 * 60 * SECOND
 
 
-def second_attempt_pause_us(rule: policy_pb.NobodyTherePolicy) -> int:
+def second_attempt_pause_us(rule: pb.NobodyTherePolicy) -> int:
     """Return the delay between a failed stop and the second attempt, in microseconds."""
     return duration_us(rule.pause) if rule.HasField("pause") else SECOND_ATTEMPT_PAUSE_US
 
@@ -94,10 +91,10 @@ CLIENT_LIMITS = {"open_jobs": 200, "open_quotes": 300, "series": 20, "free_cance
 NO_LIMIT = 1_000_000_000
 
 
-def without_client_limits(policy: policy_pb.Policy) -> policy_pb.Policy:
+def without_client_limits(policy: pb.Policy) -> pb.Policy:
     """Return a copy of a policy with no client limits, for replays and benchmarks where one client represents many."""
     copy = copy_message(policy)
-    copy.client_limits.CopyFrom(policy_pb.ClientLimits(**dict.fromkeys(CLIENT_LIMITS, NO_LIMIT)))
+    copy.client_limits.CopyFrom(pb.ClientLimits(**dict.fromkeys(CLIENT_LIMITS, NO_LIMIT)))
     return copy
 
 
@@ -110,14 +107,14 @@ REPLY_WITHIN_S = 14 * DAY_S
 _SCHEDULING_S = {"time_to_answer": 600, "confirm_before": HOUR_S, "time_to_confirm": 1200, "slack": 300}
 
 
-def with_defaults(policy: policy_pb.Policy) -> policy_pb.Policy:
+def with_defaults(policy: pb.Policy) -> pb.Policy:
     """Return a copy of a policy with its defaults filled in."""
     filled = copy_message(policy)
     fill_in(filled)
     return filled
 
 
-def fill_in(policy: policy_pb.Policy) -> None:
+def fill_in(policy: pb.Policy) -> None:
     """Set any missing required parameters to their defaults. A policy that is in force always has all of them."""
     _fill_in_seconds(policy.reviews, answer_within=REPLY_WITHIN_S, claim_limit=15 * 60)
     _fill_in_seconds(policy.standing, contest_within=180 * DAY_S)
@@ -130,11 +127,11 @@ def fill_in(policy: policy_pb.Policy) -> None:
     lost_contact = policy.jobs.lost_contact
     task_after_s = ceil(duration_us(lost_contact.task_after) / SECOND)
     _fill_in_seconds(lost_contact, task_after=600, end_after=max(HOUR_S, task_after_s))
-    lost_contact.fault = lost_contact.fault or job_pb.FAULT_NOBODY
+    lost_contact.fault = lost_contact.fault or pb.FAULT_NOBODY
     if not lost_contact.HasField("pay_basis_points"):
         lost_contact.pay_basis_points = 10_000  # 100 %
 
-    limits = policy_pb.ClientLimits(**CLIENT_LIMITS)
+    limits = pb.ClientLimits(**CLIENT_LIMITS)
     limits.MergeFrom(policy.client_limits)
     policy.client_limits.CopyFrom(limits)
 
@@ -142,13 +139,13 @@ def fill_in(policy: policy_pb.Policy) -> None:
         _fill_in_seconds(policy.matching.scheduling, **_SCHEDULING_S)
 
     # The min-cost flow solver cannot bundle jobs.
-    if policy.matching.solver == policy_pb.SOLVER_MIN_COST_FLOW and policy.matching.sharing.jobs_per_offer > 1:
-        policy.matching.solver = policy_pb.SOLVER_ROUTE_SEARCH
+    if policy.matching.solver == pb.SOLVER_MIN_COST_FLOW and policy.matching.sharing.jobs_per_offer > 1:
+        policy.matching.solver = pb.SOLVER_ROUTE_SEARCH
 
 
-def default_scheduling() -> policy_pb.SchedulingPolicy:
+def default_scheduling() -> pb.SchedulingPolicy:
     """Return the default timings for an operator's reservation when the policy has no ``matching.scheduling``."""
-    scheduling = policy_pb.SchedulingPolicy()
+    scheduling = pb.SchedulingPolicy()
     _fill_in_seconds(scheduling, **_SCHEDULING_S)
     return scheduling
 
@@ -166,12 +163,12 @@ def _fill_in_seconds(section: Message, **defaults_s: int) -> None:
 HOME_M = 250
 
 
-def has_pickup_limits(matching: policy_pb.MatchingPolicy) -> bool:
+def has_pickup_limits(matching: pb.MatchingPolicy) -> bool:
     """Return whether idle couriers may wait for a nearer ride. The deprecated ``min_fraction = 1`` means no."""
     return matching.HasField("adaptive_reach") and matching.adaptive_reach.min_fraction != 1
 
 
-def home_m(policy: policy_pb.Policy) -> int:
+def home_m(policy: pb.Policy) -> int:
     """Return the radius around a courier's home within which clients see only coarse positions, in metres."""
     if policy.client_view.HasField("home_metres"):
         return policy.client_view.home_metres
@@ -184,7 +181,7 @@ def home_m(policy: policy_pb.Policy) -> int:
 STREET_DISTANCE_M = 500
 
 
-def street_distance_m(travel: policy_pb.TravelPolicy) -> int:
+def street_distance_m(travel: pb.TravelPolicy) -> int:
     """Return the maximum distance between a stop and the nearest street, in metres."""
     return travel.street_distance_metres or STREET_DISTANCE_M
 
@@ -195,7 +192,7 @@ def street_distance_m(travel: policy_pb.TravelPolicy) -> int:
 MAX_CASH = 100_000
 
 
-def max_cash_minor_units(policy: policy_pb.Policy) -> int:
+def max_cash_minor_units(policy: pb.Policy) -> int:
     """Return the maximum cash-on-delivery amount for a single job, in minor units."""
     if policy.payments.HasField("most_cash_minor_units"):
         return policy.payments.most_cash_minor_units
@@ -208,7 +205,7 @@ def max_cash_minor_units(policy: policy_pb.Policy) -> int:
 SIMULATED_RATING_WINDOW_S = 600
 
 
-def half_life_s(policy: policy_pb.RatingPolicy) -> float | None:
+def half_life_s(policy: pb.RatingPolicy) -> float | None:
     """Return the half-life of a rating's weight in seconds, or None if decay is disabled (a half-life of 0 or less)."""
     half_life_us = duration_us(policy.half_life)
     return half_life_us / SECOND if half_life_us > 0 else None

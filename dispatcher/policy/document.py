@@ -18,7 +18,7 @@ from dispatcher.core.messages import get_enum_prefix, load_comments
 from dispatcher.core.times import duration_us, timestamp_us
 from dispatcher.policy.defaults import get_policy_time_zone
 from dispatcher.policy.overrides import is_amount
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
 # Descriptive fields that do not affect the market's behaviour.
 _LABELS = ("name", "market_name", "office_phone", "description", "sources")
@@ -40,7 +40,7 @@ class Parameter:
     meaning: str
 
 
-def list_parameters(policy: policy_pb.Policy, *, with_labels: bool = False) -> list[Parameter]:
+def list_parameters(policy: pb.Policy, *, with_labels: bool = False) -> list[Parameter]:
     """Return the parameters that are set, in schema order. ``with_labels`` adds descriptive fields such as the name."""
     return [
         parameter
@@ -49,9 +49,7 @@ def list_parameters(policy: policy_pb.Policy, *, with_labels: bool = False) -> l
     ]
 
 
-def diff_policies(
-    before: policy_pb.Policy, after: policy_pb.Policy, *, with_labels: bool = False
-) -> list[tuple[str, str, str, str]]:
+def diff_policies(before: pb.Policy, after: pb.Policy, *, with_labels: bool = False) -> list[tuple[str, str, str, str]]:
     """Return (path, old value, new value, meaning) for each parameter that differs. Unset values are empty strings."""
     old = {parameter.path: parameter for parameter in list_parameters(before, with_labels=with_labels)}
     new = {parameter.path: parameter for parameter in list_parameters(after, with_labels=with_labels)}
@@ -72,7 +70,7 @@ def summarize_meaning(meaning: str) -> str:
 
 def extract(*_arguments: object, **_options: object) -> Iterator[tuple[int, None, str, list[str]]]:
     """Yield each parameter's summary for translation. This is a Babel extractor, used by ``make messages``."""
-    fields = [field for field in policy_pb.Policy.DESCRIPTOR.fields if field.name not in _LABELS]
+    fields = [field for field in pb.Policy.DESCRIPTOR.fields if field.name not in _LABELS]
     return ((0, None, summarize_meaning(meaning), []) for field in fields for meaning in _list_meanings(field, ""))
 
 
@@ -84,9 +82,7 @@ def _list_meanings(field: FieldDescriptor, inherited: str) -> list[str]:
     return [text for subfield in message.fields for text in _list_meanings(subfield, meaning)]
 
 
-def _walk_parameters(
-    message: Message, prefix: str, policy: policy_pb.Policy, inherited: str = ""
-) -> Iterator[Parameter]:
+def _walk_parameters(message: Message, prefix: str, policy: pb.Policy, inherited: str = "") -> Iterator[Parameter]:
     currency = policy.currency_code
     for field, value in message.ListFields():
         path = f"{prefix}{field.name}"

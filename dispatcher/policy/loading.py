@@ -25,8 +25,7 @@ from dispatcher.core.validation.json_values import find_json_violations
 from dispatcher.policy.defaults import fill_in, get_policy_time_zone
 from dispatcher.policy.overrides import Tables, apply_overrides
 from dispatcher.policy.statutes import statutes
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
 DEFAULT = "plain"
 # Name prefixes for benchmark-only presets.
@@ -50,12 +49,12 @@ ROW_KEYS = {
 _HOUR = "([01][0-9]|2[0-3]):[0-5][0-9]"
 # The types of work that a floor can count, keyed by settlement period.
 _COUNTED = {
-    policy_pb.SETTLED_BY_JOB: [policy_pb.COUNTED_WORK_ENGAGED, policy_pb.COUNTED_WORK_TRIP],
-    policy_pb.SETTLED_BY_SHIFT: [policy_pb.COUNTED_WORK_ONLINE, policy_pb.COUNTED_WORK_PLANNED],
-    policy_pb.SETTLED_BY_PAY_PERIOD: [
-        policy_pb.COUNTED_WORK_ONLINE,
-        policy_pb.COUNTED_WORK_ENGAGED,
-        policy_pb.COUNTED_WORK_TRIP,
+    pb.SETTLED_BY_JOB: [pb.COUNTED_WORK_ENGAGED, pb.COUNTED_WORK_TRIP],
+    pb.SETTLED_BY_SHIFT: [pb.COUNTED_WORK_ONLINE, pb.COUNTED_WORK_PLANNED],
+    pb.SETTLED_BY_PAY_PERIOD: [
+        pb.COUNTED_WORK_ONLINE,
+        pb.COUNTED_WORK_ENGAGED,
+        pb.COUNTED_WORK_TRIP,
     ],
 }
 
@@ -72,7 +71,7 @@ def operator_presets() -> list[str]:
     return [name for name in preset_names() if not name.startswith(BENCHMARKS)]
 
 
-def preset(name: str) -> policy_pb.Policy:
+def preset(name: str) -> pb.Policy:
     """Return a copy of a built-in preset. Raise PolicyError if the name is unknown."""
     if name not in preset_names():
         raise PolicyError(
@@ -81,7 +80,7 @@ def preset(name: str) -> policy_pb.Policy:
     return copy_message(_load_preset(name))
 
 
-def load(name_or_path: str) -> policy_pb.Policy:
+def load(name_or_path: str) -> pb.Policy:
     """Load a policy from a preset name or the path to a TOML file.
 
     Raises:
@@ -103,11 +102,11 @@ def load(name_or_path: str) -> policy_pb.Policy:
 
 
 @cache
-def _load_preset(name: str) -> policy_pb.Policy:
+def _load_preset(name: str) -> pb.Policy:
     return parse(_read_preset(name), name)
 
 
-def parse(text: str, origin: str) -> policy_pb.Policy:
+def parse(text: str, origin: str) -> pb.Policy:
     """Parse a policy from TOML. Keys are the protobuf field names, and durations are strings such as "2s".
 
     Args:
@@ -122,7 +121,7 @@ def parse(text: str, origin: str) -> policy_pb.Policy:
     return _build_policy({}, _parse_toml(text, origin), origin)
 
 
-def apply_changes(policy: policy_pb.Policy, changes: str | Tables, origin: str = "changes") -> policy_pb.Policy:
+def apply_changes(policy: pb.Policy, changes: str | Tables, origin: str = "changes") -> pb.Policy:
     """Return a copy of a policy with the given changes applied.
 
     Args:
@@ -148,14 +147,14 @@ def _parse_toml(text: str, origin: str) -> Tables:
         raise PolicyError(f"{origin}: {error}") from error
 
 
-def _build_policy(current_tables: Tables, changes: Tables, origin: str) -> policy_pb.Policy:
+def _build_policy(current_tables: Tables, changes: Tables, origin: str) -> pb.Policy:
     """Apply a file's tables to ``current_tables`` and return the resulting policy. Raise PolicyError if invalid."""
     changes = dict(changes)
     new_rates = changes.pop("new_rates", [])
     tables = _add_rates(_resolve_tables(current_tables, changes, origin), new_rates, origin)
 
     try:
-        policy = validate_policy(json_format.ParseDict(tables, policy_pb.Policy()), origin)
+        policy = validate_policy(json_format.ParseDict(tables, pb.Policy()), origin)
     except (json_format.ParseError, ValueError, OverflowError) as error:
         raise PolicyError(f"{origin}: {error}") from error
     except PolicyError as error:
@@ -183,7 +182,7 @@ def _add_rates(tables: Tables, new_rates: object, origin: str) -> Tables:
     for number, row in enumerate(new_rates):
         rate = dict(row)
         index = rate.pop("floor", None)
-        violations = list(find_json_violations(rate, get_descriptor(policy_pb.FloorRate)))
+        violations = list(find_json_violations(rate, get_descriptor(pb.FloorRate)))
         if type(index) is not int or not 0 <= index < len(floors):
             violations.append(("floor", f"must be a zero-based index into floors (the policy has {len(floors)})"))
         if not violations and not rate.get("first_day"):  # an undated row would be overridden by every dated one
@@ -249,7 +248,7 @@ def _read_preset(name: str) -> str:
     return resources.files("dispatcher.policy").joinpath("presets", f"{name}.toml").read_text("utf-8-sig")
 
 
-def validate_policy(policy: policy_pb.Policy, origin: str = "policy") -> policy_pb.Policy:
+def validate_policy(policy: pb.Policy, origin: str = "policy") -> pb.Policy:
     """Fill in a policy's defaults, validate it and return it. Raise PolicyError listing every invalid field."""
     fill_in(policy)
 
@@ -261,9 +260,7 @@ def validate_policy(policy: policy_pb.Policy, origin: str = "policy") -> policy_
     return policy
 
 
-def check_servable(
-    policy: policy_pb.Policy, origin: str = "policy", matchers: Collection[str] = ()
-) -> policy_pb.Policy:
+def check_servable(policy: pb.Policy, origin: str = "policy", matchers: Collection[str] = ()) -> pb.Policy:
     """Return the policy if a server with these ``matchers`` can run it, or raise PolicyError."""
     if policy.matching.matcher and policy.matching.matcher not in matchers:
         allowed = ", ".join(matchers) or "none"
@@ -279,7 +276,7 @@ def check_servable(
     return policy
 
 
-def _find_inconsistencies(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _find_inconsistencies(policy: pb.Policy) -> Iterator[Violation]:
     """Yield violations for fields that are valid individually but inconsistent with each other."""
     for check in (
         _time_zone_violations,
@@ -298,14 +295,14 @@ def _find_inconsistencies(policy: policy_pb.Policy) -> Iterator[Violation]:
         yield from check(policy)
 
 
-def _time_zone_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _time_zone_violations(policy: pb.Policy) -> Iterator[Violation]:
     try:
         get_policy_time_zone(policy)
     except InvalidField as error:
         yield "time_zone", error.description
 
 
-def find_repeated_rows(policy: policy_pb.Policy) -> Iterator[Violation]:
+def find_repeated_rows(policy: pb.Policy) -> Iterator[Violation]:
     """Yield a violation for each row whose key duplicates an earlier row in the same list."""
     for name, key in ROW_KEYS.items():
         for path, rows in _find_lists(policy, name):
@@ -316,7 +313,7 @@ def find_repeated_rows(policy: policy_pb.Policy) -> Iterator[Violation]:
                 seen.add(identity)
 
 
-def _find_lists(policy: policy_pb.Policy, name: str) -> list[tuple[str, Any]]:
+def _find_lists(policy: pb.Policy, name: str) -> list[tuple[str, Any]]:
     """Return (path, rows) for each list with this name. Nested lists appear once per parent row."""
     outer, _, inner = name.rpartition(".")
     if outer not in ROW_KEYS:
@@ -324,14 +321,14 @@ def _find_lists(policy: policy_pb.Policy, name: str) -> list[tuple[str, Any]]:
     return [(f"{outer}[{index}].{inner}", getattr(row, inner)) for index, row in enumerate(attrgetter(outer)(policy))]
 
 
-def _speed_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _speed_violations(policy: pb.Policy) -> Iterator[Violation]:
     if policy.travel.HasField("straight_line") and len(policy.travel.straight_line.speeds_mps) not in (1, 24):
         yield "travel.straight_line.speeds_mps", "must contain either 1 speed or 24 hourly speeds"
     if len(policy.travel.roads.speed_factors) not in (0, 1, 24):
         yield "travel.roads.speed_factors", "must contain either 1 factor or 24 hourly factors"
 
 
-def _nudge_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _nudge_violations(policy: pb.Policy) -> Iterator[Violation]:
     if not policy.HasField("nudges"):
         return
 
@@ -342,14 +339,14 @@ def _nudge_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
             yield f"nudges.{name}", "is required"
 
 
-def _surge_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _surge_violations(policy: pb.Policy) -> Iterator[Violation]:
     surge = policy.surge
     if not policy.HasField("surge"):
         return
 
     if policy.travel.HasField("planar"):
         yield "surge", 'requires geographic coordinates, which travel.planar does not use: set remove = ["surge"]'
-    if surge.mode == job_pb.SURGE_MODE_ADDITIVE and not surge.additive_minor_units:
+    if surge.mode == pb.SURGE_MODE_ADDITIVE and not surge.additive_minor_units:
         yield (
             "surge.additive_minor_units",
             "is required with additive surge: set the amount that a multiplier of 200 % adds",
@@ -361,9 +358,9 @@ def _surge_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
             yield f"surge.emergency_caps[{index}].end_time", "must be after start_time"
 
 
-def _standing_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _standing_violations(policy: pb.Policy) -> Iterator[Violation]:
     for index, rule in enumerate(policy.standing.rules):
-        about_declines = rule.cause == policy_pb.STANDING_CAUSE_DECLINED_SHARE_ABOVE
+        about_declines = rule.cause == pb.STANDING_CAUSE_DECLINED_SHARE_ABOVE
         if about_declines and not policy.standing.declines_may_count:
             yield (
                 f"standing.rules[{index}].cause",
@@ -371,7 +368,7 @@ def _standing_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
             )
 
 
-def _sharing_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _sharing_violations(policy: pb.Policy) -> Iterator[Violation]:
     sharing = policy.matching.sharing
     if policy.matching.HasField("sharing") and sharing.jobs_per_courier < sharing.jobs_per_offer:
         yield "matching.sharing.jobs_per_courier", "must not be below jobs_per_offer"
@@ -379,7 +376,7 @@ def _sharing_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
         yield "matching.sharing.under_way", "must be false if one_pickup is true"
 
 
-def _floor_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _floor_violations(policy: pb.Policy) -> Iterator[Violation]:
     if policy.HasField("floor"):
         yield "floor", "no longer exists: define the guarantee in floors"
 
@@ -389,12 +386,12 @@ def _floor_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
 
     for index, floor in enumerate(policy.floors):
         path = f"floors[{index}]"
-        by_job = floor.settled == policy_pb.SETTLED_BY_JOB
-        counts_time_online = floor.counts in _COUNTED[policy_pb.SETTLED_BY_SHIFT]
+        by_job = floor.settled == pb.SETTLED_BY_JOB
+        counts_time_online = floor.counts in _COUNTED[pb.SETTLED_BY_SHIFT]
 
         choices = _COUNTED.get(floor.settled, [floor.counts])
         if floor.counts not in choices:
-            names = " or ".join(map(policy_pb.CountedWork.Name, choices))
+            names = " or ".join(map(pb.CountedWork.Name, choices))
             yield f"{path}.counts", f"must be {names}, or change settled"
         if floor.kind and not by_job and any(tariff.kind != floor.kind for tariff in policy.pays):
             yield f"{path}.kind", "must be the only kind in pays, because a shift or pay period counts all jobs"
@@ -422,12 +419,12 @@ def _is_day(text: str) -> bool:
         return False
 
 
-def _lost_contact_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _lost_contact_violations(policy: pb.Policy) -> Iterator[Violation]:
     if duration_us(policy.jobs.lost_contact.end_after) < duration_us(policy.jobs.lost_contact.task_after):
         yield "jobs.lost_contact.end_after", "must not be shorter than task_after"
 
 
-def _scheduling_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _scheduling_violations(policy: pb.Policy) -> Iterator[Violation]:
     scheduling = policy.matching.scheduling
     if not scheduling.HasField("offer_ahead"):
         return
@@ -442,12 +439,12 @@ def _scheduling_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
         yield "matching.scheduling.offer_ahead", "must be longer than confirm_before plus time_to_answer"
 
 
-def _tariff_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _tariff_violations(policy: pb.Policy) -> Iterator[Violation]:
     if {tariff.kind for tariff in policy.fares} != {tariff.kind for tariff in policy.pays}:
         yield "pays", "must have tariffs for the same kinds of jobs as fares"
 
 
-def find_tariff_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
+def find_tariff_violations(policy: pb.Policy) -> Iterator[Violation]:
     """Yield violations in the hours and days of fare and pay tariffs. Exactly one tariff must apply at any time."""
     for name, tariffs in ("fares", policy.fares), ("pays", policy.pays):
         for index, tariff in enumerate(tariffs):
@@ -465,7 +462,7 @@ def find_tariff_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
                 yield f"{name}[{index}].{field}", text
 
 
-def _find_time_violations(tariff: policy_pb.Tariff) -> Iterator[Violation]:
+def _find_time_violations(tariff: pb.Tariff) -> Iterator[Violation]:
     if is_timed(tariff) and not tariff.name:
         yield "name", 'is required with hours or days, such as "night"'
 

@@ -19,33 +19,32 @@ from dispatcher.policy.defaults import with_defaults
 from dispatcher.policy.document import diff_policies
 from dispatcher.policy.loading import ROW_KEYS
 from dispatcher.policy.overrides import Tables, is_amount
-from gig.v1.oversight_service_pb2 import PolicyPublication
-from gig.v1.policy_pb2 import Policy, TravelPolicy
+from gig.v1 import pb
 
-_TRAVEL_MODELS = frozenset(field.name for field in TravelPolicy.DESCRIPTOR.oneofs_by_name["model"].fields)
+_TRAVEL_MODELS = frozenset(field.name for field in pb.TravelPolicy.DESCRIPTOR.oneofs_by_name["model"].fields)
 
 # --- Compare and merge
 
 
-def find_undone_changes(base: Policy, ours: Policy, theirs: Policy) -> list[tuple[str, str, str, str]]:
+def find_undone_changes(base: pb.Policy, ours: pb.Policy, theirs: pb.Policy) -> list[tuple[str, str, str, str]]:
     """Return (path, their value, our value, meaning) for each of their changes that is missing from our policy."""
     filled = with_defaults(ours)  # as in the merge, so that a default does not count as their change
     return diff_policies(merge_policies(base, theirs, ours), filled, with_labels=True)
 
 
-def find_removed_parameters(before: Policy, after: Policy) -> list[str]:
+def find_removed_parameters(before: pb.Policy, after: pb.Policy) -> list[str]:
     """Return the paths of the parameters that ``after`` omits, unless their defaults give the same values."""
     changed_paths = {path for path, *_ in diff_policies(before, with_defaults(after))}
     return [path for path, _, value, _ in diff_policies(before, after) if not value and path in changed_paths]
 
 
-def find_base(history: Sequence[PolicyPublication], file_id: str) -> int:
+def find_base(history: Sequence[pb.PolicyPublication], file_id: str) -> int:
     """Return the index of the latest publication from a file's path, falling back to the market's first policy."""
     return max((index for index, entry in enumerate(history) if entry.file_id == file_id), default=0)
 
 
 def find_conflicts(
-    history: Sequence[PolicyPublication], file_id: str, merged: Policy, latest: Policy, *, has_gaps: bool
+    history: Sequence[pb.PolicyPublication], file_id: str, merged: pb.Policy, latest: pb.Policy, *, has_gaps: bool
 ) -> list[tuple[str, str, str, str]]:
     """Return (path, their value, our value, meaning) wherever a merge may overwrite a value the author has not seen.
 
@@ -75,13 +74,13 @@ def find_conflicts(
     return list(dict.fromkeys(rows))
 
 
-def merge_policies(base: Policy, ours: Policy, theirs: Policy) -> Policy:
+def merge_policies(base: pb.Policy, ours: pb.Policy, theirs: pb.Policy) -> pb.Policy:
     """Return a policy that combines both edits. If both changed the same parameter, our value wins."""
     tables = _merge(_read_policy(base), _read_policy(ours), _read_policy(theirs), "")
-    return json_format.ParseDict(tables, Policy())
+    return json_format.ParseDict(tables, pb.Policy())
 
 
-def _read_policy(policy: Policy) -> Tables:
+def _read_policy(policy: pb.Policy) -> Tables:
     """Convert a policy to tables, filling in the current release's defaults and dropping the version."""
     filled = with_defaults(policy)
     filled.ClearField("version")
@@ -147,7 +146,7 @@ def _merge_entries(base: Tables, ours: Tables, theirs: Tables, paths: dict[Any, 
 # --- Write
 
 
-def write_changes(text: str, old: Policy, new: Policy) -> str:
+def write_changes(text: str, old: pb.Policy, new: pb.Policy) -> str:
     """Apply the changes from ``old`` to ``new`` to a policy file's text, preserving its comments and layout."""
     document = tomlkit.parse(text)
     if removed_paths := _write_table(document, _read_policy(old), _read_policy(new)):

@@ -12,11 +12,11 @@ from dispatcher.core.formatting import shorten_for_error
 from dispatcher.core.messages import get_descriptor
 from dispatcher.core.validation import Violation
 from dispatcher.core.validation.json_values import AS_STRINGS, find_json_violations, index_json_fields
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
 # A parsed TOML document, or one of its tables.
 Tables = dict[str, Any]
-POLICY = get_descriptor(policy_pb.Policy)
+POLICY = get_descriptor(pb.Policy)
 
 
 def is_amount(field: FieldDescriptor) -> bool:

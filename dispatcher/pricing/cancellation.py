@@ -8,13 +8,10 @@ from dataclasses import dataclass
 from dispatcher.core.reasons import Value, build_reason, to_money_value
 from dispatcher.core.times import duration_us, timestamp_us
 from dispatcher.pricing.tariffs import BASIS_POINTS, div_round_half_up
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.types_pb2 import Reason
+from gig.v1 import pb
 
 # States in which a job is assigned to a courier but not yet picked up.
-HELD = (job_pb.JOB_STATE_ASSIGNED, job_pb.JOB_STATE_AT_PICKUP)
+HELD = (pb.JOB_STATE_ASSIGNED, pb.JOB_STATE_AT_PICKUP)
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,25 +25,25 @@ class Finding:
             the courier what the client's fee would have paid, subject to a review.
     """
 
-    fault: job_pb.Fault.ValueType
-    why: Reason
+    fault: pb.Fault.ValueType
+    why: pb.Reason
     came_no_nearer: bool = False
     is_unpaid: bool = False
     is_fee_waived: bool = False
 
 
-RESERVED = Finding(job_pb.FAULT_CLIENT, build_reason(types_pb.REASON_CODE_RESERVED_PICKUP_NEAR))
+RESERVED = Finding(pb.FAULT_CLIENT, build_reason(pb.REASON_CODE_RESERVED_PICKUP_NEAR))
 
 
-def grace_us(job: job_pb.Job, policy: policy_pb.JobPolicy) -> int:
+def grace_us(job: pb.Job, policy: pb.JobPolicy) -> int:
     """Return the grace period after acceptance, in microseconds, during which the client can cancel without fault."""
     return 0 if job.was_reserved else duration_us(policy.cancellation_grace)
 
 
 def judge_client_cancellation(
-    job: job_pb.Job,
+    job: pb.Job,
     expected_us: int | None,
-    policy: policy_pb.JobPolicy,
+    policy: pb.JobPolicy,
     now_us: int,
     booked_us: int | None = None,
     delay_us: int = 0,
@@ -62,7 +59,7 @@ def judge_client_cancellation(
         delay_us: How far the live pickup ETA is behind the announced time.
     """
     if job.state not in HELD:
-        return Finding(job_pb.FAULT_NOBODY, build_reason(types_pb.REASON_CODE_NOT_ACCEPTED_YET))
+        return Finding(pb.FAULT_NOBODY, build_reason(pb.REASON_CODE_NOT_ACCEPTED_YET))
 
     late_finding = _judge_late_courier(job, expected_us, policy, now_us, booked_us, delay_us)
     if late_finding is not None:
@@ -71,33 +68,33 @@ def judge_client_cancellation(
     elapsed_us = now_us - timestamp_us(job.assign_time)
     grace_period_us = grace_us(job, policy)
     if elapsed_us < grace_period_us:
-        why = build_reason(types_pb.REASON_CODE_WITHIN_GRACE, Value(duration_us=grace_period_us))
-        return Finding(job_pb.FAULT_NOBODY, why)
+        why = build_reason(pb.REASON_CODE_WITHIN_GRACE, Value(duration_us=grace_period_us))
+        return Finding(pb.FAULT_NOBODY, why)
 
     if job.stops[0].HasField("arrive_time"):
-        return Finding(job_pb.FAULT_CLIENT, build_reason(types_pb.REASON_CODE_AT_PICKUP))
-    return Finding(job_pb.FAULT_CLIENT, build_reason(types_pb.REASON_CODE_EN_ROUTE, Value(duration_us=elapsed_us)))
+        return Finding(pb.FAULT_CLIENT, build_reason(pb.REASON_CODE_AT_PICKUP))
+    return Finding(pb.FAULT_CLIENT, build_reason(pb.REASON_CODE_EN_ROUTE, Value(duration_us=elapsed_us)))
 
 
-def is_pickup_late(job: job_pb.Job, delay_us: int, policy: policy_pb.JobPolicy, now_us: int) -> bool:
+def is_pickup_late(job: pb.Job, delay_us: int, policy: pb.JobPolicy, now_us: int) -> bool:
     """Return whether the actual or expected pickup is later than announced by more than the policy's tolerance."""
     return _judge_late_courier(job, None, policy, now_us, None, delay_us) is not None
 
 
 def judge_no_show(
-    job: job_pb.Job, waited_us: int, policy: policy_pb.JobPolicy, now_us: int, booked_us: int | None = None
+    job: pb.Job, waited_us: int, policy: pb.JobPolicy, now_us: int, booked_us: int | None = None
 ) -> Finding:
     """Determine who is at fault for a no-show. ``waited_us`` is the courier's wait time at the pickup."""
     late_finding = _judge_late_courier(job, None, policy, now_us, booked_us)
     if late_finding is not None:
         return late_finding
-    return Finding(job_pb.FAULT_CLIENT, build_reason(types_pb.REASON_CODE_NO_SHOW, Value(duration_us=waited_us)))
+    return Finding(pb.FAULT_CLIENT, build_reason(pb.REASON_CODE_NO_SHOW, Value(duration_us=waited_us)))
 
 
 def _judge_late_courier(
-    job: job_pb.Job,
+    job: pb.Job,
     expected_us: int | None,
-    policy: policy_pb.JobPolicy,
+    policy: pb.JobPolicy,
     now_us: int,
     booked_us: int | None,
     delay_us: int = 0,
@@ -124,27 +121,27 @@ def _judge_late_courier(
         late_us = max(late_us, earliest_arrival_us - booked_us)
 
     for code, by_us in (
-        (types_pb.REASON_CODE_COURIER_LATE, late_us),
-        (types_pb.REASON_CODE_COURIER_RUNNING_LATE, delay_us),
+        (pb.REASON_CODE_COURIER_LATE, late_us),
+        (pb.REASON_CODE_COURIER_RUNNING_LATE, delay_us),
     ):
         if by_us > duration_us(policy.late_tolerance):
-            return Finding(job_pb.FAULT_PLATFORM, build_reason(code, Value(duration_us=by_us)))
+            return Finding(pb.FAULT_PLATFORM, build_reason(code, Value(duration_us=by_us)))
     return None
 
 
 def waive_fee(late_finding: Finding) -> Finding:
     """Return the finding for an arrival that GPS does not confirm. ``late_finding`` judges the job without it."""
-    is_late = late_finding.fault == job_pb.FAULT_PLATFORM
-    why = late_finding.why if is_late else build_reason(types_pb.REASON_CODE_ARRIVAL_UNCONFIRMED)
-    return Finding(job_pb.FAULT_PLATFORM, why, is_fee_waived=True)
+    is_late = late_finding.fault == pb.FAULT_PLATFORM
+    why = late_finding.why if is_late else build_reason(pb.REASON_CODE_ARRIVAL_UNCONFIRMED)
+    return Finding(pb.FAULT_PLATFORM, why, is_fee_waived=True)
 
 
 def find_cancellation_row(
-    rows: Iterable[policy_pb.CancellationRow],
-    job: job_pb.Job,
-    by: job_pb.Actor.ValueType,
-    fault: job_pb.Fault.ValueType,
-) -> policy_pb.CancellationRow | None:
+    rows: Iterable[pb.CancellationRow],
+    job: pb.Job,
+    by: pb.Actor.ValueType,
+    fault: pb.Fault.ValueType,
+) -> pb.CancellationRow | None:
     """Return the most specific matching row, or None if there is no match. Ties go to the first row."""
     best_row = None
     max_conditions = -1
@@ -160,40 +157,40 @@ def find_cancellation_row(
 
 
 def find_terms(
-    rows: Iterable[policy_pb.CancellationRow], job: job_pb.Job, by: job_pb.Actor.ValueType, finding: Finding
-) -> policy_pb.CancellationRow | None:
+    rows: Iterable[pb.CancellationRow], job: pb.Job, by: pb.Actor.ValueType, finding: Finding
+) -> pb.CancellationRow | None:
     """Return the cancellation row for a finding, adjusted if the courier is unpaid or the client's fee is waived."""
-    row = find_cancellation_row(rows, job, by, job_pb.FAULT_CLIENT if finding.is_fee_waived else finding.fault)
+    row = find_cancellation_row(rows, job, by, pb.FAULT_CLIENT if finding.is_fee_waived else finding.fault)
     if row is not None and finding.is_fee_waived:
         share = div_round_half_up(row.fee_minor_units * row.courier_share_basis_points, BASIS_POINTS)
-        return policy_pb.CancellationRow(compensation_minor_units=share + row.compensation_minor_units)
+        return pb.CancellationRow(compensation_minor_units=share + row.compensation_minor_units)
     if row is not None and finding.is_unpaid:
-        return policy_pb.CancellationRow(fee_minor_units=row.fee_minor_units)
+        return pb.CancellationRow(fee_minor_units=row.fee_minor_units)
     return row
 
 
-def compute_call_off_fee(rows: Sequence[policy_pb.CancellationRow], job: job_pb.Job) -> int:
+def compute_call_off_fee(rows: Sequence[pb.CancellationRow], job: pb.Job) -> int:
     """Return the minimum charge, in minor units, when a client calls off a job after pickup.
 
     This is the highest fee that an at-fault client could be charged in any state up to PICKED_UP, whether they cancel
     directly or through an operator.
     """
-    states = [*HELD, job_pb.JOB_STATE_PICKED_UP]
+    states = [*HELD, pb.JOB_STATE_PICKED_UP]
     if job.was_reserved:
-        states.append(job_pb.JOB_STATE_SCHEDULED)
+        states.append(pb.JOB_STATE_SCHEDULED)
 
     fees = []
     for state in states:
-        for actor in (job_pb.ACTOR_CLIENT, job_pb.ACTOR_OPERATOR):
-            row = find_cancellation_row(rows, job_pb.Job(kind=job.kind, state=state), actor, job_pb.FAULT_CLIENT)
+        for actor in (pb.ACTOR_CLIENT, pb.ACTOR_OPERATOR):
+            row = find_cancellation_row(rows, pb.Job(kind=job.kind, state=state), actor, pb.FAULT_CLIENT)
             fees.append(row.fee_minor_units if row else 0)
     return max(fees)
 
 
 def build_remaining_fee_line(
-    fee: int, charges: Iterable[types_pb.PriceLine], kind: types_pb.PriceLineKind.ValueType, currency: str
-) -> types_pb.PriceLine:
+    fee: int, charges: Iterable[pb.PriceLine], kind: pb.PriceLineKind.ValueType, currency: str
+) -> pb.PriceLine:
     """Return a line that brings ``charges`` up to ``fee``. Its amount is 0 if they already cover the fee."""
     rest = max(fee - sum(line.minor_units for line in charges), 0)
-    why = build_reason(types_pb.REASON_CODE_LEAST_AFTER_PICKUP, to_money_value(fee, currency))
-    return types_pb.PriceLine(kind=kind, minor_units=rest, why=why)
+    why = build_reason(pb.REASON_CODE_LEAST_AFTER_PICKUP, to_money_value(fee, currency))
+    return pb.PriceLine(kind=kind, minor_units=rest, why=why)

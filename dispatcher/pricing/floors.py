@@ -12,34 +12,32 @@ from dispatcher.core.reasons import Value, build_reason, nest_reason, to_money_v
 from dispatcher.core.time_zones import FIRST_MONDAY_US, day_start_us, find_period_around, to_local_day
 from dispatcher.core.times import SECOND, duration_us
 from dispatcher.pricing.tariffs import BASIS_POINTS, cap_amount, div_round_half_up
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.types_pb2 import Reason
+from gig.v1 import pb
 
 METRES_PER_MILE = Fraction(1_609_344, 1000)
 AMOUNTS: Final = ("per_hour", "per_mile_thousandths", "per_km_thousandths", "per_minute_thousandths", "minimum")
 
 # The types of work that can count towards a floor.
-ONLINE = policy_pb.COUNTED_WORK_ONLINE
-PLANNED = policy_pb.COUNTED_WORK_PLANNED
+ONLINE = pb.COUNTED_WORK_ONLINE
+PLANNED = pb.COUNTED_WORK_PLANNED
 TIME_ONLINE = (ONLINE, PLANNED)
-ENGAGED = policy_pb.COUNTED_WORK_ENGAGED
-TRIP = policy_pb.COUNTED_WORK_TRIP
+ENGAGED = pb.COUNTED_WORK_ENGAGED
+TRIP = pb.COUNTED_WORK_TRIP
 
 # The periods over which a floor can be settled.
-JOB = policy_pb.SETTLED_BY_JOB
-SHIFT = policy_pb.SETTLED_BY_SHIFT
-PAY_PERIOD = policy_pb.SETTLED_BY_PAY_PERIOD
+JOB = pb.SETTLED_BY_JOB
+SHIFT = pb.SETTLED_BY_SHIFT
+PAY_PERIOD = pb.SETTLED_BY_PAY_PERIOD
 
 # Maps each type of work to its (microseconds, metres) within a job, shift or pay period.
-Work = Mapping[policy_pb.CountedWork.ValueType, tuple[int, int]]
+Work = Mapping[pb.CountedWork.ValueType, tuple[int, int]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Terms:
     """A pay floor with the rates in force on a given day. The fields mirror PayFloor and FloorRate."""
 
-    counts: policy_pb.CountedWork.ValueType
+    counts: pb.CountedWork.ValueType
     per_hour: int = 0
     per_mile_thousandths: int = 0
     per_km_thousandths: int = 0
@@ -63,7 +61,7 @@ class Terms:
         return max(due, self.minimum)
 
 
-def get_rates_on(floor: policy_pb.PayFloor, day: str) -> dict[str, policy_pb.FloorRate]:
+def get_rates_on(floor: pb.PayFloor, day: str) -> dict[str, pb.FloorRate]:
     """Map each of AMOUNTS to the latest rate row that sets it, as of ``day`` (ISO 8601)."""
     rates = [rate for rate in floor.rates if rate.first_day <= day]
     rates.sort(key=lambda rate: rate.first_day)
@@ -82,12 +80,12 @@ class DoubtfulRate:
 
     floor_index: int
     name: str
-    row: policy_pb.FloorRate
+    row: pb.FloorRate
     is_expired: bool
     is_unconfirmed: bool
 
 
-def find_doubtful_rates(floors: Iterable[policy_pb.PayFloor], day: str) -> list[DoubtfulRate]:
+def find_doubtful_rates(floors: Iterable[pb.PayFloor], day: str) -> list[DoubtfulRate]:
     """Return the rates applied on ``day`` (ISO 8601) that have expired or are unverified.
 
     A row with no source or end date is the operator's own commitment, so it needs no verification.
@@ -102,7 +100,7 @@ def find_doubtful_rates(floors: Iterable[policy_pb.PayFloor], day: str) -> list[
     return rates
 
 
-def get_terms_on(floor: policy_pb.PayFloor, day: str) -> Terms:
+def get_terms_on(floor: pb.PayFloor, day: str) -> Terms:
     """Return a floor's terms as of ``day`` (ISO 8601)."""
     amounts = {name: getattr(rate, name) for name, rate in get_rates_on(floor, day).items()}
     return Terms(
@@ -113,13 +111,13 @@ def get_terms_on(floor: policy_pb.PayFloor, day: str) -> Terms:
     )
 
 
-def get_terms_by_day(floor: policy_pb.PayFloor, first_day: str, last_day: str = str(date.max)) -> dict[str, Terms]:
+def get_terms_by_day(floor: pb.PayFloor, first_day: str, last_day: str = str(date.max)) -> dict[str, Terms]:
     """Return the terms on ``first_day`` and at each rate change up to ``last_day``, keyed by date."""
     days = {max(rate.first_day, first_day) for rate in floor.rates if rate.first_day <= last_day}
     return {day: get_terms_on(floor, day) for day in sorted(days)}
 
 
-def list_terms_between(floors: Iterable[policy_pb.PayFloor], start_us: int, end_us: int, zone: tzinfo) -> list[Terms]:
+def list_terms_between(floors: Iterable[pb.PayFloor], start_us: int, end_us: int, zone: tzinfo) -> list[Terms]:
     """Return the floors' terms that are in force at any point between ``start_us`` and ``end_us``."""
     terms: list[Terms] = []
     for floor in floors:
@@ -128,9 +126,7 @@ def list_terms_between(floors: Iterable[policy_pb.PayFloor], start_us: int, end_
     return terms
 
 
-def list_floors_settled_by(
-    settled: policy_pb.SettledBy.ValueType, *policies: policy_pb.Policy
-) -> list[policy_pb.PayFloor]:
+def list_floors_settled_by(settled: pb.SettledBy.ValueType, *policies: pb.Policy) -> list[pb.PayFloor]:
     """Return the policies' floors with the given settlement period: JOB, SHIFT or PAY_PERIOD."""
     return [floor for policy in policies for floor in policy.floors[:] if floor.settled == settled]
 
@@ -140,7 +136,7 @@ def compute_highest_floor(terms: Iterable[Terms], work: Work) -> int:
     return max((floor.compute_due(*work[floor.counts]) for floor in terms), default=0)
 
 
-def build_top_up_line(terms: Iterable[Terms], work: Work, earned: int, currency: str) -> types_pb.PriceLine | None:
+def build_top_up_line(terms: Iterable[Terms], work: Work, earned: int, currency: str) -> pb.PriceLine | None:
     """Return a line that tops up earnings to the highest floor, or None if they already meet it.
 
     Args:
@@ -160,10 +156,10 @@ def build_top_up_line(terms: Iterable[Terms], work: Work, earned: int, currency:
     time_us, metres = work[floor.counts]
     why = explain_top_up(_explain_floor(floor, time_us, metres, currency), earned, currency)
     amount, why = cap_amount(due - earned, why, currency)
-    return types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_TOP_UP, minor_units=amount, why=why)
+    return pb.PriceLine(kind=pb.PRICE_LINE_KIND_TOP_UP, minor_units=amount, why=why)
 
 
-def find_pay_period(period: policy_pb.PayPeriod, at_us: int, zone: tzinfo) -> tuple[int, int]:
+def find_pay_period(period: pb.PayPeriod, at_us: int, zone: tzinfo) -> tuple[int, int]:
     """Return the start and end of the pay period that contains ``at_us``."""
     length_us = duration_us(period.length)
     if length_us > 0:
@@ -178,31 +174,29 @@ def find_pay_period(period: policy_pb.PayPeriod, at_us: int, zone: tzinfo) -> tu
     return day_start_us(this_month, zone), day_start_us(next_month, zone)
 
 
-def explain_top_up(why: Reason, earned: int, currency: str) -> Reason:
+def explain_top_up(why: pb.Reason, earned: int, currency: str) -> pb.Reason:
     """Explain a top-up as the guaranteed amount (described by ``why``) minus actual earnings."""
-    return build_reason(types_pb.REASON_CODE_LESS_EARNED, nest_reason(why), to_money_value(earned, currency))
+    return build_reason(pb.REASON_CODE_LESS_EARNED, nest_reason(why), to_money_value(earned, currency))
 
 
-def counts_only_jobs(why: Reason) -> bool:
+def counts_only_jobs(why: pb.Reason) -> bool:
     """Return whether a top-up's reason refers to a floor that excludes time spent waiting for jobs."""
-    if why.code in (types_pb.REASON_CODE_FLOOR_ENGAGED, types_pb.REASON_CODE_FLOOR_TRIP):
+    if why.code in (pb.REASON_CODE_FLOOR_ENGAGED, pb.REASON_CODE_FLOOR_TRIP):
         return True
     return any(counts_only_jobs(value.reason) for value in why.values)
 
 
-def _explain_floor(terms: Terms, time_us: int, metres: int, currency: str) -> Reason:
+def _explain_floor(terms: Terms, time_us: int, metres: int, currency: str) -> pb.Reason:
     """Explain how a floor was calculated, omitting zero rates."""
     time = Value(seconds=time_us // SECOND)
-    wage = build_reason(types_pb.REASON_CODE_FOR_HOURS, to_money_value(terms.per_hour, currency), time)
+    wage = build_reason(pb.REASON_CODE_FOR_HOURS, to_money_value(terms.per_hour, currency), time)
     if terms.share_basis_points != BASIS_POINTS:
-        wage = build_reason(
-            types_pb.REASON_CODE_TIMES_SHARE, Value(basis_points=terms.share_basis_points), nest_reason(wage)
-        )
+        wage = build_reason(pb.REASON_CODE_TIMES_SHARE, Value(basis_points=terms.share_basis_points), nest_reason(wage))
 
     other_rates = (
-        (types_pb.REASON_CODE_FOR_MILES, terms.per_mile_thousandths, Value(miles=float(metres / METRES_PER_MILE))),
-        (types_pb.REASON_CODE_FOR_KM, terms.per_km_thousandths, Value(metres=metres)),
-        (types_pb.REASON_CODE_FOR_MINUTES, terms.per_minute_thousandths, time),
+        (pb.REASON_CODE_FOR_MILES, terms.per_mile_thousandths, Value(miles=float(metres / METRES_PER_MILE))),
+        (pb.REASON_CODE_FOR_KM, terms.per_km_thousandths, Value(metres=metres)),
+        (pb.REASON_CODE_FOR_MINUTES, terms.per_minute_thousandths, time),
     )
     summands = []
     for code, rate, quantity in other_rates:
@@ -213,13 +207,13 @@ def _explain_floor(terms: Terms, time_us: int, metres: int, currency: str) -> Re
 
     why = summands[0]
     for summand in summands[1:]:
-        why = build_reason(types_pb.REASON_CODE_SUM, nest_reason(why), nest_reason(summand))
+        why = build_reason(pb.REASON_CODE_SUM, nest_reason(why), nest_reason(summand))
 
     if terms.utilisation_basis_points != BASIS_POINTS:
         utilisation = Value(basis_points=terms.utilisation_basis_points)
-        why = build_reason(types_pb.REASON_CODE_BY_UTILISATION, nest_reason(why), utilisation)
+        why = build_reason(pb.REASON_CODE_BY_UTILISATION, nest_reason(why), utilisation)
     if terms.minimum:
-        why = build_reason(types_pb.REASON_CODE_AT_LEAST, nest_reason(why), to_money_value(terms.minimum, currency))
+        why = build_reason(pb.REASON_CODE_AT_LEAST, nest_reason(why), to_money_value(terms.minimum, currency))
 
-    codes = {ENGAGED: types_pb.REASON_CODE_FLOOR_ENGAGED, TRIP: types_pb.REASON_CODE_FLOOR_TRIP}
-    return build_reason(codes.get(terms.counts, types_pb.REASON_CODE_FLOOR_ONLINE), nest_reason(why))
+    codes = {ENGAGED: pb.REASON_CODE_FLOOR_ENGAGED, TRIP: pb.REASON_CODE_FLOOR_TRIP}
+    return build_reason(codes.get(terms.counts, pb.REASON_CODE_FLOOR_ONLINE), nest_reason(why))

@@ -10,9 +10,7 @@ from dispatcher.core.plugins import Plugin
 from dispatcher.pricing.prices import PLUGIN, Surge, append_line, price_job
 from dispatcher.pricing.tariffs import MAX_JOB_AMOUNT, NO_SURCHARGES, Rates, Surcharges
 from geo.units import Point
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,7 +47,7 @@ class PricingProblem:
     surge_percent: int
     demand: float
     supply: float
-    _policy: policy_pb.Policy = field(repr=False)
+    _policy: pb.Policy = field(repr=False)
     _surcharges: Surcharges = field(default=NO_SURCHARGES, repr=False)
 
 
@@ -62,7 +60,7 @@ def tariff_prices(trip: PricingProblem) -> tuple[int, int]:
     Returns:
         The fare and pay, in minor units.
     """
-    job = job_pb.Job(stops=[job_pb.JobStop() for _ in trip.places])
+    job = pb.Job(stops=[pb.JobStop() for _ in trip.places])
     job.trip_distance_metres = trip.metres
     job.trip_duration.seconds = trip.seconds
 
@@ -70,7 +68,7 @@ def tariff_prices(trip: PricingProblem) -> tuple[int, int]:
     return job.fare.total.minor_units, job.pay.total.minor_units
 
 
-def reprice(job: job_pb.Job, plugin: Plugin, trip: PricingProblem) -> None:
+def reprice(job: pb.Job, plugin: Plugin, trip: PricingProblem) -> None:
     """Override a job's tariff-based fare and pay with the amounts from a plugin.
 
     Each difference is recorded as a line item labelled with the plugin's name.
@@ -82,8 +80,8 @@ def reprice(job: job_pb.Job, plugin: Plugin, trip: PricingProblem) -> None:
     fare_change = fare - job.fare.total.minor_units
     pay_change = pay - job.pay.total.minor_units
 
-    append_line(job.fare, types_pb.PriceLine(kind=PLUGIN, minor_units=fare_change, rule=plugin.name))
-    append_line(job.pay, types_pb.PriceLine(kind=PLUGIN, minor_units=pay_change, rule=plugin.name))
+    append_line(job.fare, pb.PriceLine(kind=PLUGIN, minor_units=fare_change, rule=plugin.name))
+    append_line(job.pay, pb.PriceLine(kind=PLUGIN, minor_units=pay_change, rule=plugin.name))
     if job.HasField("surge"):  # so that the difference does not count as surge
         job.surge.base_fare_minor_units += fare_change
         job.surge.base_pay_minor_units += pay_change

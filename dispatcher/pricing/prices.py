@@ -27,16 +27,14 @@ from dispatcher.pricing.tariffs import (
     is_flat,
     saturate,
 )
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # --- Pricing a whole job
 
-SURGE = types_pb.PRICE_LINE_KIND_SURGE
-WAITING = types_pb.PRICE_LINE_KIND_WAITING
-PLUGIN = types_pb.PRICE_LINE_KIND_PLUGIN
-DEMAND = build_reason(types_pb.REASON_CODE_DEMAND)
+SURGE = pb.PRICE_LINE_KIND_SURGE
+WAITING = pb.PRICE_LINE_KIND_WAITING
+PLUGIN = pb.PRICE_LINE_KIND_PLUGIN
+DEMAND = build_reason(pb.REASON_CODE_DEMAND)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -60,10 +58,10 @@ class Surge:
 
 
 def price_job(
-    job: job_pb.Job,
+    job: pb.Job,
     fare_rates: Rates,
     pay_rates: Rates,
-    policy: policy_pb.Policy,
+    policy: pb.Policy,
     surge: Surge,
     surcharges: Surcharges = NO_SURCHARGES,
 ) -> int:
@@ -95,7 +93,7 @@ def price_job(
     return max(job.fare.total.minor_units, job.pay.total.minor_units)
 
 
-def _add_surge_lines(job: job_pb.Job, change_percent: int, min_fare: int, policy: policy_pb.Policy) -> None:
+def _add_surge_lines(job: pb.Job, change_percent: int, min_fare: int, policy: pb.Policy) -> None:
     """Add surge lines to a job's fare and pay.
 
     Multiplicative surge adds (multiplier - 1) x the fare. Additive surge adds (multiplier - 1) x a fixed amount,
@@ -103,12 +101,12 @@ def _add_surge_lines(job: job_pb.Job, change_percent: int, min_fare: int, policy
     sets the courier's share of an increase, while the platform absorbs any discount in full.
     """
     currency = policy.currency_code
-    if job.surge.mode == job_pb.SURGE_MODE_ADDITIVE:
+    if job.surge.mode == pb.SURGE_MODE_ADDITIVE:
         basis = policy.surge.additive_minor_units
-        code = types_pb.REASON_CODE_ADDITIVE_SURGE
+        code = pb.REASON_CODE_ADDITIVE_SURGE
     else:
         basis = job.fare.total.minor_units
-        code = types_pb.REASON_CODE_MULTIPLICATIVE_SURGE
+        code = pb.REASON_CODE_MULTIPLICATIVE_SURGE
 
     sign = 1 if change_percent > 0 else -1
     amount = sign * div_round_half_up(basis * abs(change_percent), 100)
@@ -118,29 +116,27 @@ def _add_surge_lines(job: job_pb.Job, change_percent: int, min_fare: int, policy
     min_amount = min(min_fare - job.fare.total.minor_units, 0)
     if amount < min_amount:
         amount = min_amount
-        why = build_reason(types_pb.REASON_CODE_DOWN_TO_MINIMUM, nest_reason(why), to_money_value(min_fare, currency))
+        why = build_reason(pb.REASON_CODE_DOWN_TO_MINIMUM, nest_reason(why), to_money_value(min_fare, currency))
     job.fare.total.minor_units += add_line(job.fare, SURGE, amount, why)
 
     share = policy.surge.pass_through_basis_points if policy.HasField("surge") else BASIS_POINTS
     if amount > 0 and share:
         courier_amount = div_round_half_up(amount * share, BASIS_POINTS)
-        why = build_reason(
-            types_pb.REASON_CODE_SHARE_OF_SURGE, Value(basis_points=share), to_money_value(amount, currency)
-        )
+        why = build_reason(pb.REASON_CODE_SHARE_OF_SURGE, Value(basis_points=share), to_money_value(amount, currency))
         job.pay.total.minor_units += add_line(job.pay, SURGE, courier_amount, why)
 
 
-def _count_stops_with_fee(job: job_pb.Job) -> int:
+def _count_stops_with_fee(job: pb.Job) -> int:
     """Count a trip's chargeable stops, excluding its two endpoints.
 
     Second attempts added by the courier or an operator (``is_chosen``) are not counted, so that couriers cannot
     increase their pay by adding them.
     """
-    stops = [stop for stop in job.stops[:] if stop.state != job_pb.STOP_STATE_REMOVED and not stop.is_chosen]
+    stops = [stop for stop in job.stops[:] if stop.state != pb.STOP_STATE_REMOVED and not stop.is_chosen]
     return max(len(stops) - 2, 0)
 
 
-def _record_surge(job: job_pb.Job, surge: Surge, policy: policy_pb.Policy) -> None:
+def _record_surge(job: pb.Job, surge: Surge, policy: pb.Policy) -> None:
     """Record the multiplier, its source and the pre-surge prices on the job."""
     job_surge = set_why(job.surge, surge.why)
     job_surge.multiplier_percent = surge.percent
@@ -151,10 +147,10 @@ def _record_surge(job: job_pb.Job, surge: Surge, policy: policy_pb.Policy) -> No
 
     job_surge.base_fare_minor_units = job.fare.total.minor_units
     job_surge.base_pay_minor_units = job.pay.total.minor_units
-    job_surge.mode = policy.surge.mode if policy.HasField("surge") else job_pb.SURGE_MODE_MULTIPLICATIVE
+    job_surge.mode = policy.surge.mode if policy.HasField("surge") else pb.SURGE_MODE_MULTIPLICATIVE
 
 
-def get_applied_surge(job: job_pb.Job | job_pb.JobTerms) -> Surge:
+def get_applied_surge(job: pb.Job | pb.JobTerms) -> Surge:
     """Return the surge that was applied when a job was priced."""
     surge = job.surge
     return Surge(
@@ -167,21 +163,19 @@ def get_applied_surge(job: job_pb.Job | job_pb.JobTerms) -> Surge:
     )
 
 
-def sum_surge(price: types_pb.Price) -> int:
+def sum_surge(price: pb.Price) -> int:
     """Return the surge portion of a fare or pay, in minor units."""
     return sum(line.minor_units for line in price.lines if line.kind == SURGE)
 
 
-def build_waiting_terms(tariff: policy_pb.Tariff | None) -> job_pb.WaitingTerms | None:
+def build_waiting_terms(tariff: pb.Tariff | None) -> pb.WaitingTerms | None:
     """Return the tariff's terms for wait time at a stop, or None if it has no waiting rate."""
     if tariff is None or not tariff.waiting_per_minute:
         return None
-    return job_pb.WaitingTerms(free=tariff.waiting_free, per_minute=tariff.waiting_per_minute)
+    return pb.WaitingTerms(free=tariff.waiting_free, per_minute=tariff.waiting_per_minute)
 
 
-def build_waiting_line(
-    tariff: policy_pb.Tariff | None, currency: str, from_us: int, until_us: int
-) -> types_pb.PriceLine | None:
+def build_waiting_line(tariff: pb.Tariff | None, currency: str, from_us: int, until_us: int) -> pb.PriceLine | None:
     """Return the line item for wait time at a stop, or None if the wait is free."""
     if tariff is None or not tariff.waiting_per_minute:
         return None
@@ -196,30 +190,30 @@ def build_waiting_line(
     rate = to_money_value(tariff.waiting_per_minute, currency)
     free_s = free_us // SECOND
     if free_s:
-        why = build_reason(types_pb.REASON_CODE_WAITING_AFTER_FREE_TIME, paid_time, Value(seconds=free_s), rate)
+        why = build_reason(pb.REASON_CODE_WAITING_AFTER_FREE_TIME, paid_time, Value(seconds=free_s), rate)
     else:
-        why = build_reason(types_pb.REASON_CODE_WAITING, paid_time, rate)
+        why = build_reason(pb.REASON_CODE_WAITING, paid_time, rate)
 
     amount, why = cap_amount(amount, why, currency)
-    return types_pb.PriceLine(kind=WAITING, minor_units=amount, why=why)
+    return pb.PriceLine(kind=WAITING, minor_units=amount, why=why)
 
 
 class Waiting(Protocol):
     """An event that ends a stop and carries its wait time line items."""
 
     @property
-    def fare_waiting(self) -> types_pb.PriceLine: ...
+    def fare_waiting(self) -> pb.PriceLine: ...
     @property
-    def pay_waiting(self) -> types_pb.PriceLine: ...
+    def pay_waiting(self) -> pb.PriceLine: ...
 
 
-def add_waiting(job: job_pb.Job, event: Waiting) -> None:
+def add_waiting(job: pb.Job, event: Waiting) -> None:
     """Add a stop's wait time line items to the job's fare and pay."""
     append_line(job.fare, event.fare_waiting)
     append_line(job.pay, event.pay_waiting)
 
 
-def append_line(price: types_pb.Price, line: types_pb.PriceLine) -> None:
+def append_line(price: pb.Price, line: pb.PriceLine) -> None:
     """Append a line to a price and update the total. Lines with a zero amount are skipped."""
     if line.minor_units:
         price.lines.append(line)
@@ -228,15 +222,15 @@ def append_line(price: types_pb.Price, line: types_pb.PriceLine) -> None:
 
 # --- Prorating a job that ends early
 
-DISTANCE = types_pb.PRICE_LINE_KIND_DISTANCE
-TIME = types_pb.PRICE_LINE_KIND_TIME
-STOPS = types_pb.PRICE_LINE_KIND_STOPS
-CARRIED_OVER = types_pb.PRICE_LINE_KIND_CARRIED_OVER
-AGREED = types_pb.PRICE_LINE_KIND_AGREED
+DISTANCE = pb.PRICE_LINE_KIND_DISTANCE
+TIME = pb.PRICE_LINE_KIND_TIME
+STOPS = pb.PRICE_LINE_KIND_STOPS
+CARRIED_OVER = pb.PRICE_LINE_KIND_CARRIED_OVER
+AGREED = pb.PRICE_LINE_KIND_AGREED
 # Tariff lines for the trip itself.
-_TRIP_KINDS = frozenset({types_pb.PRICE_LINE_KIND_BASE, DISTANCE, TIME, STOPS, ZONE, PARCELS, WEIGHT, URGENT})
+_TRIP_KINDS = frozenset({pb.PRICE_LINE_KIND_BASE, DISTANCE, TIME, STOPS, ZONE, PARCELS, WEIGHT, URGENT})
 # Adjustments applied on top of the trip subtotal.
-_ON_TOP_KINDS = frozenset({types_pb.PRICE_LINE_KIND_MINIMUM, SURGE, CARRIED_OVER, PLUGIN, AGREED})
+_ON_TOP_KINDS = frozenset({pb.PRICE_LINE_KIND_MINIMUM, SURGE, CARRIED_OVER, PLUGIN, AGREED})
 
 
 class Served(NamedTuple):
@@ -247,12 +241,12 @@ class Served(NamedTuple):
     stops: int
 
 
-def prorate_fare(job: job_pb.Job, served: Served) -> list[types_pb.PriceLine]:
+def prorate_fare(job: pb.Job, served: Served) -> list[pb.PriceLine]:
     """Return the fare lines for the completed part of a trip, or an empty list if no stop was served."""
     return prorate(job.fare, job, served) if served.stops else []
 
 
-def prorate(price: types_pb.Price, job: job_pb.Job, served: Served) -> list[types_pb.PriceLine]:
+def prorate(price: pb.Price, job: pb.Job, served: Served) -> list[pb.PriceLine]:
     """Prorate a job's fare or pay lines for a partial trip. The total never exceeds the full price.
 
     Distance, time and stop lines are each scaled by the fraction completed, and zone and urgency surcharges scale with
@@ -289,7 +283,7 @@ class _Share(NamedTuple):
     as_value: Callable[[int], Value]
 
 
-def _prorate_line(line: types_pb.PriceLine, share: _Share | None, currency: str) -> types_pb.PriceLine:
+def _prorate_line(line: pb.PriceLine, share: _Share | None, currency: str) -> pb.PriceLine:
     """Scale a line by ``share``, preserving the negative sign on discounts."""
     if share is None or share.part >= share.whole:
         return line
@@ -297,25 +291,25 @@ def _prorate_line(line: types_pb.PriceLine, share: _Share | None, currency: str)
     sign = -1 if line.minor_units < 0 else 1
     amount = sign * div_round_half_up(abs(line.minor_units) * share.part, share.whole)
 
-    code = types_pb.REASON_CODE_PART_OF_LINE
+    code = pb.REASON_CODE_PART_OF_LINE
     if line.kind == STOPS:
-        code = types_pb.REASON_CODE_PART_OF_STOPS
+        code = pb.REASON_CODE_PART_OF_STOPS
     part = share.as_value(share.part)
     whole = share.as_value(share.whole)
     why = build_reason(code, part, whole, to_money_value(line.minor_units, currency), nest_reason(get_why(line)))
-    return types_pb.PriceLine(kind=line.kind, minor_units=amount, why=why)
+    return pb.PriceLine(kind=line.kind, minor_units=amount, why=why)
 
 
 # --- Job changes
 
-MOVED_PICKUP = types_pb.PRICE_LINE_KIND_MOVED_PICKUP
-CALLED_OFF = types_pb.PRICE_LINE_KIND_CALLED_OFF
-METER = types_pb.PRICE_LINE_KIND_METER
-TOP_UP = types_pb.PRICE_LINE_KIND_TOP_UP
-FROM_EARLIER_PRICE = build_reason(types_pb.REASON_CODE_CARRIED_OVER)
+MOVED_PICKUP = pb.PRICE_LINE_KIND_MOVED_PICKUP
+CALLED_OFF = pb.PRICE_LINE_KIND_CALLED_OFF
+METER = pb.PRICE_LINE_KIND_METER
+TOP_UP = pb.PRICE_LINE_KIND_TOP_UP
+FROM_EARLIER_PRICE = build_reason(pb.REASON_CODE_CARRIED_OVER)
 
 
-def compute_changed_price(present: types_pb.Price, old: types_pb.Price, new: types_pb.Price) -> types_pb.Price:
+def compute_changed_price(present: pb.Price, old: pb.Price, new: pb.Price) -> pb.Price:
     """Recalculate the fare or pay after a job's stops change.
 
     The price moves from ``present`` towards ``new`` by no more than the difference between ``old`` and ``new``. If the
@@ -334,14 +328,14 @@ def compute_changed_price(present: types_pb.Price, old: types_pb.Price, new: typ
     # Taking the median clamps the result between the agreed price and the tariff price.
     total = median_low((agreed_total, agreed_total + tariff_change, tariff_total))
 
-    carry_over = types_pb.PriceLine(kind=CARRIED_OVER, minor_units=total - tariff_total, why=FROM_EARLIER_PRICE)
+    carry_over = pb.PriceLine(kind=CARRIED_OVER, minor_units=total - tariff_total, why=FROM_EARLIER_PRICE)
     new_price = copy_message(new)
     for line in (carry_over, *other_lines):
         append_line(new_price, line)
     return new_price
 
 
-def set_prices(job: job_pb.Job, fare: types_pb.Price, pay: types_pb.Price, surge: job_pb.JobSurge) -> None:
+def set_prices(job: pb.Job, fare: pb.Price, pay: pb.Price, surge: pb.JobSurge) -> None:
     """Replace a job's fare, pay and surge. Pass an empty ``surge`` if none applies.
 
     Changing the multiplier clears the surge decision ID, because that decision no longer explains the price.
@@ -360,23 +354,23 @@ def set_prices(job: job_pb.Job, fare: types_pb.Price, pay: types_pb.Price, surge
     job.surge.base_pay_minor_units = pay.total.minor_units - sum_surge(pay)
 
 
-def count_follow_up(follow_up: job_pb.FollowUp, job: job_pb.Job, fare: types_pb.Price, pay: types_pb.Price) -> None:
+def count_follow_up(follow_up: pb.FollowUp, job: pb.Job, fare: pb.Price, pay: pb.Price) -> None:
     """Add the change in a job's fare and pay to the running totals in ``follow_up``."""
     follow_up.fare_minor_units += fare.total.minor_units - job.fare.total.minor_units
     follow_up.pay_minor_units += pay.total.minor_units - job.pay.total.minor_units
 
 
-def add_detour(price: types_pb.Price, rates: Rates, metres: int, seconds: int) -> None:
+def add_detour(price: pb.Price, rates: Rates, metres: int, seconds: int) -> None:
     """Add a line for the courier's detour to a moved pickup.
 
     If the route gets shorter, the line is negative, but never deducts more than earlier detour lines added.
     """
     if metres < 0:
         sign = -1
-        code = types_pb.REASON_CODE_SHORTER_DETOUR
+        code = pb.REASON_CODE_SHORTER_DETOUR
     else:
         sign = 1
-        code = types_pb.REASON_CODE_LONGER_DETOUR
+        code = pb.REASON_CODE_LONGER_DETOUR
 
     currency = rates.currency
     metres = abs(metres)
@@ -392,10 +386,10 @@ def add_detour(price: types_pb.Price, rates: Rates, metres: int, seconds: int) -
 
     if sign < 0:
         amount, why = cap_amount(amount, why, currency, sum_detour(price))
-    append_line(price, types_pb.PriceLine(kind=MOVED_PICKUP, minor_units=sign * amount, why=why))
+    append_line(price, pb.PriceLine(kind=MOVED_PICKUP, minor_units=sign * amount, why=why))
 
 
-def remove_detour(job: job_pb.Job) -> None:
+def remove_detour(job: pb.Job) -> None:
     """Remove the moved-pickup detour lines from a job's fare and pay."""
     if job.HasField("surge"):
         job.surge.base_fare_minor_units -= sum_detour(job.fare)
@@ -405,7 +399,7 @@ def remove_detour(job: job_pb.Job) -> None:
         remove_lines(fare_or_pay, MOVED_PICKUP)
 
 
-def compute_pay_share(job: job_pb.Job, fare_part: int) -> int:
+def compute_pay_share(job: pb.Job, fare_part: int) -> int:
     """Return the courier's share of ``fare_part``, using the job's pay-to-fare ratio capped at 100 %.
 
     Amounts are in minor units, and the result has the same sign as ``fare_part``.
@@ -416,10 +410,10 @@ def compute_pay_share(job: job_pb.Job, fare_part: int) -> int:
 
 
 def set_final_fare(
-    job: job_pb.Job,
+    job: pb.Job,
     fare: int,
-    code: types_pb.ReasonCode.ValueType = types_pb.REASON_CODE_METER,
-    kind: types_pb.PriceLineKind.ValueType = METER,
+    code: pb.ReasonCode.ValueType = pb.REASON_CODE_METER,
+    kind: pb.PriceLineKind.ValueType = METER,
 ) -> None:
     """Replace a ride's estimate, or any earlier final fare, with the final fare.
 
@@ -444,22 +438,22 @@ def set_final_fare(
     job.pay.total.minor_units += add_line(job.pay, kind, pay_difference, why)
 
 
-def set_agreed_fare(job: job_pb.Job, fare: int) -> None:
+def set_agreed_fare(job: pb.Job, fare: int) -> None:
     """Replace a new job's fare with an agreed fare, given in minor units.
 
     Unlike a taximeter fare, this is part of the trip price, so it is prorated and carried over when the job changes.
     """
-    set_final_fare(job, fare, types_pb.REASON_CODE_CORRECTED_FARE, AGREED)
+    set_final_fare(job, fare, pb.REASON_CODE_CORRECTED_FARE, AGREED)
     job.has_agreed_fare = True
 
 
-def remove_lines(price: types_pb.Price, kind: types_pb.PriceLineKind.ValueType) -> None:
+def remove_lines(price: pb.Price, kind: pb.PriceLineKind.ValueType) -> None:
     """Remove all lines of the given kind from a price and update its total."""
     for index in reversed(range(len(price.lines))):
         if price.lines[index].kind == kind:
             price.total.minor_units -= price.lines.pop(index).minor_units
 
 
-def sum_detour(price: types_pb.Price) -> int:
+def sum_detour(price: pb.Price) -> int:
     """Return how much of a price is for a courier's detour to a moved pickup."""
     return sum(line.minor_units for line in price.lines if line.kind == MOVED_PICKUP)

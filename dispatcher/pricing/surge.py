@@ -11,18 +11,16 @@ import numpy as np
 from dispatcher.core.times import duration_us
 from geo.positions.cells import build_kernel
 from geo.units import Floats, Ints, encode_deltas, to_int_column
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # Smoothed counts are kept as integer thousandths so that the event log can store them exactly.
 SCALE = 1000
 NO_SURGE_PERCENT = 100
 DEFAULT_RADIUS_M = 3000
 
-Kind: TypeAlias = types_pb.JobKind.ValueType
+Kind: TypeAlias = pb.JobKind.ValueType
 # The row order used in all surge arrays.
-KINDS = (types_pb.JOB_KIND_RIDE, types_pb.JOB_KIND_DELIVERY)
+KINDS = (pb.JOB_KIND_RIDE, pb.JOB_KIND_DELIVERY)
 
 
 def _empty_table() -> Ints:
@@ -55,7 +53,7 @@ class SurgeField:
             return NO_SURGE_PERCENT
         return max(self.surging[cell][KINDS.index(kind)] for kind in kinds)
 
-    def count_nearby(self, cell: int, kind: Kind, policy: policy_pb.SurgePolicy) -> tuple[float, float]:
+    def count_nearby(self, cell: int, kind: Kind, policy: pb.SurgePolicy) -> tuple[float, float]:
         """Return the smoothed demand (jobs) and supply (couriers) around a cell, weighted by distance."""
         # This runs for every surge-priced job, so use binary search, which is several times faster than np.isin.
         near_cells, weights = build_kernel(cell, _get_radius_m(policy))
@@ -69,8 +67,8 @@ class SurgeField:
 
 
 def tick(
-    before: SurgeField, demand: Sequence[Ints], supply: Sequence[Ints], policy: policy_pb.SurgePolicy, now_us: int
-) -> events_pb.SurgeUpdated:
+    before: SurgeField, demand: Sequence[Ints], supply: Sequence[Ints], policy: pb.SurgePolicy, now_us: int
+) -> pb.SurgeUpdated:
     """Compute the next surge field and return it as an event.
 
     Demand D and supply S are exponentially smoothed over time, and summed over the nearby cells with the weights from
@@ -102,7 +100,7 @@ def tick(
     raw_counts = _align(raw_counts, sources, cells)
     counts = _align(counts, sources, cells)
     is_recorded = (raw_counts + counts).any(axis=0) | (percent != NO_SURGE_PERCENT).any(axis=0)
-    return events_pb.SurgeUpdated(
+    return pb.SurgeUpdated(
         cell_deltas=encode_deltas(cells[is_recorded]),
         demand=raw_counts[:kinds, is_recorded].ravel().tolist(),
         supply=raw_counts[kinds:, is_recorded].ravel().tolist(),
@@ -112,7 +110,7 @@ def tick(
     )
 
 
-def restore_field(event: events_pb.SurgeUpdated, time_us: int, sequence: int) -> SurgeField:
+def restore_field(event: pb.SurgeUpdated, time_us: int, sequence: int) -> SurgeField:
     """Rebuild the surge field from a tick's event."""
     cells = to_int_column(event.cell_deltas).cumsum()
     columns = np.array([event.smoothed_demand[:], event.smoothed_supply[:], event.multiplier_percent[:]], np.int64)
@@ -132,9 +130,9 @@ def restore_field(event: events_pb.SurgeUpdated, time_us: int, sequence: int) ->
     )
 
 
-def save(field: SurgeField) -> events_pb.SurgeUpdated:
+def save(field: SurgeField) -> pb.SurgeUpdated:
     """Serialise the field as an event. Raw counts are omitted because they are not needed to restore it."""
-    return events_pb.SurgeUpdated(
+    return pb.SurgeUpdated(
         cell_deltas=encode_deltas(field.cells),
         smoothed_demand=field.demand.ravel(),
         smoothed_supply=field.supply.ravel(),
@@ -142,7 +140,7 @@ def save(field: SurgeField) -> events_pb.SurgeUpdated:
     )
 
 
-def _get_radius_m(policy: policy_pb.SurgePolicy) -> int:
+def _get_radius_m(policy: pb.SurgePolicy) -> int:
     return policy.radius_metres if policy.HasField("radius_metres") else DEFAULT_RADIUS_M
 
 
@@ -192,7 +190,7 @@ def _union(*cells: Ints) -> Ints:
     return all_cells[is_first]
 
 
-def _compute_old_weight(before: SurgeField, policy: policy_pb.SurgePolicy, now_us: int) -> float:
+def _compute_old_weight(before: SurgeField, policy: pb.SurgePolicy, now_us: int) -> float:
     """Return the weight of the previous smoothed counts, from 0 to 1."""
     if not policy.HasField("half_life") or not before.time_us:
         return 0.0
@@ -203,7 +201,7 @@ def _compute_old_weight(before: SurgeField, policy: policy_pb.SurgePolicy, now_u
     return float(0.5 ** (elapsed_us / half_life_us))
 
 
-def _compute_multipliers(demand: Floats, supply: Floats, old_percent: Ints, policy: policy_pb.SurgePolicy) -> Ints:
+def _compute_multipliers(demand: Floats, supply: Floats, old_percent: Ints, policy: pb.SurgePolicy) -> Ints:
     """Return each cell's multiplier as a percentage, given nearby demand and supply in thousandths."""
     imbalance = (demand / SCALE) / (supply / SCALE + policy.prior_couriers)
     raw_change = 100 * policy.sensitivity * (imbalance - policy.balance)

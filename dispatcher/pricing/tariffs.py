@@ -12,9 +12,7 @@ from dispatcher.core.reasons import Value, build_reason, nest_reason, to_money_v
 from dispatcher.core.tariff_hours import get_hours, is_timed
 from dispatcher.core.times import duration_us
 from dispatcher.languages import N_
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.types_pb2 import Reason
+from gig.v1 import pb
 
 # --- Integer arithmetic
 
@@ -31,11 +29,11 @@ def div_round_half_up(numerator: int, denominator: int) -> int:
     return (2 * numerator + denominator) // (2 * denominator)
 
 
-def cap_amount(amount: int, why: Reason, currency: str, limit: int = MAX_JOB_AMOUNT) -> tuple[int, Reason]:
+def cap_amount(amount: int, why: pb.Reason, currency: str, limit: int = MAX_JOB_AMOUNT) -> tuple[int, pb.Reason]:
     """Return the capped amount and its reason, which is extended to mention the cap if it was exceeded."""
     if amount <= limit:
         return amount, why
-    return limit, build_reason(types_pb.REASON_CODE_AT_MOST, nest_reason(why), to_money_value(limit, currency))
+    return limit, build_reason(pb.REASON_CODE_AT_MOST, nest_reason(why), to_money_value(limit, currency))
 
 
 def saturate(amount: int) -> int:
@@ -47,30 +45,30 @@ def saturate(amount: int) -> int:
 
 # --- Tariffs
 
-BASE = types_pb.PRICE_LINE_KIND_BASE
-DISTANCE = types_pb.PRICE_LINE_KIND_DISTANCE
-TIME = types_pb.PRICE_LINE_KIND_TIME
-PARCELS = types_pb.PRICE_LINE_KIND_PARCELS
-WEIGHT = types_pb.PRICE_LINE_KIND_WEIGHT
+BASE = pb.PRICE_LINE_KIND_BASE
+DISTANCE = pb.PRICE_LINE_KIND_DISTANCE
+TIME = pb.PRICE_LINE_KIND_TIME
+PARCELS = pb.PRICE_LINE_KIND_PARCELS
+WEIGHT = pb.PRICE_LINE_KIND_WEIGHT
 
 
 class Term(NamedTuple):
     """Describes a tariff rate: its price line kind, its reason code and its wording in the notice."""
 
-    kind: types_pb.PriceLineKind.ValueType
-    code: types_pb.ReasonCode.ValueType
+    kind: pb.PriceLineKind.ValueType
+    code: pb.ReasonCode.ValueType
     words: str
 
 
 # Keyed by tariff field name.
 TRIP_TERMS = {
-    "base": Term(BASE, types_pb.REASON_CODE_BASE, N_("a base rate of {amount}")),
-    "per_km": Term(DISTANCE, types_pb.REASON_CODE_DISTANCE, N_("{amount} a kilometre")),
-    "per_minute": Term(TIME, types_pb.REASON_CODE_TIME, N_("{amount} a minute")),
-    "per_stop": Term(types_pb.PRICE_LINE_KIND_STOPS, types_pb.REASON_CODE_STOPS, N_("{amount} for each extra stop")),
+    "base": Term(BASE, pb.REASON_CODE_BASE, N_("a base rate of {amount}")),
+    "per_km": Term(DISTANCE, pb.REASON_CODE_DISTANCE, N_("{amount} a kilometre")),
+    "per_minute": Term(TIME, pb.REASON_CODE_TIME, N_("{amount} a minute")),
+    "per_stop": Term(pb.PRICE_LINE_KIND_STOPS, pb.REASON_CODE_STOPS, N_("{amount} for each extra stop")),
 }
-_PER_PARCEL = Term(PARCELS, types_pb.REASON_CODE_PARCELS, N_("per parcel above {number}"))
-_PER_KG = Term(WEIGHT, types_pb.REASON_CODE_WEIGHT, N_("per kg or part of a kg above {number} kg"))
+_PER_PARCEL = Term(PARCELS, pb.REASON_CODE_PARCELS, N_("per parcel above {number}"))
+_PER_KG = Term(WEIGHT, pb.REASON_CODE_WEIGHT, N_("per kg or part of a kg above {number} kg"))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -84,10 +82,10 @@ class Rates:
     per_stop: int
     minimum: int
     name: str = ""
-    extras: policy_pb.Tariff | None = field(default=None, hash=False)
+    extras: pb.Tariff | None = field(default=None, hash=False)
 
 
-def to_rates(tariff: policy_pb.Tariff, currency: str) -> Rates:
+def to_rates(tariff: pb.Tariff, currency: str) -> Rates:
     """Extract the rates from a tariff."""
     has_extras = tariff.zone_prices or tariff.distance_bands or tariff.per_parcel or tariff.per_kg or tariff.urgent
     return Rates(
@@ -102,9 +100,7 @@ def to_rates(tariff: policy_pb.Tariff, currency: str) -> Rates:
     )
 
 
-def find_tariff(
-    kind: types_pb.JobKind.ValueType, tariffs: Iterable[policy_pb.Tariff], name: str = ""
-) -> policy_pb.Tariff | None:
+def find_tariff(kind: pb.JobKind.ValueType, tariffs: Iterable[pb.Tariff], name: str = "") -> pb.Tariff | None:
     """Return the named tariff for a job kind, falling back to the one with no time restrictions, or None."""
     for tariff in tariffs:
         if tariff.kind == kind and (tariff.name == name or not is_timed(tariff)):
@@ -112,7 +108,7 @@ def find_tariff(
     return None
 
 
-def choose_tariff(kind: types_pb.JobKind.ValueType, tariffs: Iterable[policy_pb.Tariff], pickup: datetime) -> str:
+def choose_tariff(kind: pb.JobKind.ValueType, tariffs: Iterable[pb.Tariff], pickup: datetime) -> str:
     """Return the name of the first tariff that matches the job kind and local pickup time."""
     hour = f"{pickup:%H:%M}"
     for tariff in tariffs:
@@ -124,20 +120,20 @@ def choose_tariff(kind: types_pb.JobKind.ValueType, tariffs: Iterable[policy_pb.
     return ""
 
 
-def get_default_kind(policy: policy_pb.Policy) -> types_pb.JobKind.ValueType:
+def get_default_kind(policy: pb.Policy) -> pb.JobKind.ValueType:
     """Return the default job kind: delivery if the policy has a delivery fare, otherwise ride."""
-    if find_tariff(types_pb.JOB_KIND_DELIVERY, policy.fares) is None:
-        return types_pb.JOB_KIND_RIDE
-    return types_pb.JOB_KIND_DELIVERY
+    if find_tariff(pb.JOB_KIND_DELIVERY, policy.fares) is None:
+        return pb.JOB_KIND_RIDE
+    return pb.JOB_KIND_DELIVERY
 
 
 def fill_price(
-    into: types_pb.Price,
+    into: pb.Price,
     rates: Rates,
     metres: int,
     seconds: int,
     stops: int = 0,
-    surcharge_lines: Sequence[types_pb.PriceLine] = (),
+    surcharge_lines: Sequence[pb.PriceLine] = (),
 ) -> int:
     """Populate an empty price with a trip's line items.
 
@@ -182,7 +178,7 @@ def fill_price(
         term = TRIP_TERMS["per_stop"]
         stop_rate = to_money_value(rates.per_stop, rates.currency)
         if stops == 1:
-            why = build_reason(types_pb.REASON_CODE_ONE_STOP, stop_rate)
+            why = build_reason(pb.REASON_CODE_ONE_STOP, stop_rate)
         else:
             why = build_reason(term.code, Value(count=stops), stop_rate)
         total += add_line(into, term.kind, rates.per_stop * stops, why)
@@ -196,16 +192,16 @@ def fill_price(
         total += sum(line.minor_units for line in surcharge_lines)
 
     if total < rates.minimum:
-        why = build_reason(types_pb.REASON_CODE_MINIMUM, to_money_value(rates.minimum, rates.currency))
-        total += add_line(into, types_pb.PRICE_LINE_KIND_MINIMUM, rates.minimum - total, why)
+        why = build_reason(pb.REASON_CODE_MINIMUM, to_money_value(rates.minimum, rates.currency))
+        total += add_line(into, pb.PRICE_LINE_KIND_MINIMUM, rates.minimum - total, why)
 
     into.total.minor_units = total
     return total
 
 
-def is_flat(lines: Iterable[types_pb.PriceLine]) -> bool:
+def is_flat(lines: Iterable[pb.PriceLine]) -> bool:
     """Return whether the lines include a flat zone price."""
-    return any(line.why.code == types_pb.REASON_CODE_FLAT for line in lines)
+    return any(line.why.code == pb.REASON_CODE_FLAT for line in lines)
 
 
 def to_flat_rates(rates: Rates) -> Rates:
@@ -213,15 +209,15 @@ def to_flat_rates(rates: Rates) -> Rates:
     return replace(rates, base=0, per_km=0, per_minute=0, minimum=0, extras=None)
 
 
-def _name_tariff(why: Reason, name: str) -> Reason:
+def _name_tariff(why: pb.Reason, name: str) -> pb.Reason:
     """Add the tariff's name, if any, to a reason."""
-    return build_reason(types_pb.REASON_CODE_NAMED_TARIFF, nest_reason(why), Value(name=name)) if name else why
+    return build_reason(pb.REASON_CODE_NAMED_TARIFF, nest_reason(why), Value(name=name)) if name else why
 
 
 @lru_cache(maxsize=1024)  # copying these lines is much faster than rebuilding them
-def _build_blank_price(rates: Rates) -> types_pb.Price:
+def _build_blank_price(rates: Rates) -> pb.Price:
     """Build a price template with the tariff's base line and placeholders for distance and time."""
-    blank = types_pb.Price(total=types_pb.Money(currency_code=rates.currency))
+    blank = pb.Price(total=pb.Money(currency_code=rates.currency))
     currency = rates.currency
     base = TRIP_TERMS["base"]
     add_line(blank, base.kind, rates.base, _name_tariff(build_reason(base.code), rates.name))
@@ -232,7 +228,7 @@ def _build_blank_price(rates: Rates) -> types_pb.Price:
     return blank
 
 
-def add_line(into: types_pb.Price, kind: types_pb.PriceLineKind.ValueType, amount: int, why: Reason) -> int:
+def add_line(into: pb.Price, kind: pb.PriceLineKind.ValueType, amount: int, why: pb.Reason) -> int:
     """Add a line and return its amount."""
     into.lines.add(kind=kind, minor_units=amount, why=why)
     return amount
@@ -240,10 +236,10 @@ def add_line(into: types_pb.Price, kind: types_pb.PriceLineKind.ValueType, amoun
 
 # --- Surcharges
 
-ZONE = types_pb.PRICE_LINE_KIND_ZONE
-URGENT = types_pb.PRICE_LINE_KIND_URGENCY
+ZONE = pb.PRICE_LINE_KIND_ZONE
+URGENT = pb.PRICE_LINE_KIND_URGENCY
 # A pair of (fare lines, pay lines).
-Surcharges = tuple[Sequence[types_pb.PriceLine], Sequence[types_pb.PriceLine]]
+Surcharges = tuple[Sequence[pb.PriceLine], Sequence[pb.PriceLine]]
 NO_SURCHARGES: Surcharges = ((), ())
 
 
@@ -256,11 +252,9 @@ class Shipment(NamedTuple):
     grams: int
 
 
-def build_surcharge_lines(
-    tariff: policy_pb.Tariff, currency: str, shipment: Shipment, *, urgent: bool
-) -> list[types_pb.PriceLine]:
+def build_surcharge_lines(tariff: pb.Tariff, currency: str, shipment: Shipment, *, urgent: bool) -> list[pb.PriceLine]:
     """Return the zone, parcel, weight and urgency lines. Zero amounts are omitted, except for a flat price."""
-    extras = types_pb.Price()
+    extras = pb.Price()
 
     # The first matching zone price applies. An empty zone name matches any location.
     for row in tariff.zone_prices:
@@ -269,7 +263,7 @@ def build_surcharge_lines(
         if from_matches and to_matches:
             why = explain_zone_price(row)
             if row.flat:
-                why = build_reason(types_pb.REASON_CODE_FLAT, nest_reason(_name_tariff(why, tariff.name)))
+                why = build_reason(pb.REASON_CODE_FLAT, nest_reason(_name_tariff(why, tariff.name)))
             add_line(extras, ZONE, row.amount, why)
             break
 
@@ -289,29 +283,29 @@ def build_surcharge_lines(
     return [line for line in extras.lines if line.minor_units or is_flat([line])]
 
 
-def list_load_terms(tariff: policy_pb.Tariff) -> list[tuple[Term, int, int]]:
+def list_load_terms(tariff: pb.Tariff) -> list[tuple[Term, int, int]]:
     """Return (term, rate, quantity included in the base price) for parcels and for kilograms."""
     return [(_PER_PARCEL, tariff.per_parcel, tariff.included_parcels), (_PER_KG, tariff.per_kg, tariff.included_kg)]
 
 
-def is_urgent(tariff: policy_pb.Tariff, left_us: float) -> bool:
+def is_urgent(tariff: pb.Tariff, left_us: float) -> bool:
     """Return whether a job is urgent, given the time ``left_us`` between its order and its deadline."""
     return left_us <= duration_us(tariff.urgent_within)
 
 
-def explain_zone_price(row: policy_pb.ZonePrice) -> Reason:
+def explain_zone_price(row: pb.ZonePrice) -> pb.Reason:
     """Explain a zone price, giving its origin and destination."""
-    anywhere = nest_reason(build_reason(types_pb.REASON_CODE_ANYWHERE))
+    anywhere = nest_reason(build_reason(pb.REASON_CODE_ANYWHERE))
     origin = Value(name=row.from_zone) if row.from_zone else anywhere
     destination = Value(name=row.to_zone) if row.to_zone else anywhere
-    return build_reason(types_pb.REASON_CODE_ZONES, origin, destination)
+    return build_reason(pb.REASON_CODE_ZONES, origin, destination)
 
 
-def explain_distance_band(band: policy_pb.DistanceBand) -> Reason:
+def explain_distance_band(band: pb.DistanceBand) -> pb.Reason:
     """Explain a distance band's amount, giving the distance at which the band starts."""
-    return build_reason(types_pb.REASON_CODE_DISTANCE_BAND, Value(metres=band.from_metres))
+    return build_reason(pb.REASON_CODE_DISTANCE_BAND, Value(metres=band.from_metres))
 
 
-def explain_urgency(tariff: policy_pb.Tariff) -> Reason:
+def explain_urgency(tariff: pb.Tariff) -> pb.Reason:
     """Explain an urgency surcharge, giving the tariff's time limit."""
-    return build_reason(types_pb.REASON_CODE_URGENT, Value(seconds=tariff.urgent_within.seconds))
+    return build_reason(pb.REASON_CODE_URGENT, Value(seconds=tariff.urgent_within.seconds))

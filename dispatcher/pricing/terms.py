@@ -7,19 +7,18 @@ from dataclasses import fields
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import HOUR_US, SECOND
 from dispatcher.pricing.floors import TRIP, get_terms_on
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.terms import Weights
 
 # --- Costs
 
 
-def get_policy_weights(policy: policy_pb.Policy, day: str = "") -> Weights:
+def get_policy_weights(policy: pb.Policy, day: str = "") -> Weights:
     """Return a policy's matching cost weights as of ``day`` (ISO 8601), using its latest rates by default."""
     return build_weights(policy.matching.weights, pays_driving(policy, day or "9999-12-31"))
 
 
-def build_weights(policy_weights: policy_pb.CostWeights, is_driving_paid: bool) -> Weights:
+def build_weights(policy_weights: pb.CostWeights, is_driving_paid: bool) -> Weights:
     """Return the matching cost weights. Deadhead is penalised more heavily if couriers are not paid for it."""
     weights = {field.name: getattr(policy_weights, field.name) for field in fields(Weights)}
     if not is_driving_paid:
@@ -27,7 +26,7 @@ def build_weights(policy_weights: policy_pb.CostWeights, is_driving_paid: bool) 
     return Weights(**weights)
 
 
-def pays_driving(policy: policy_pb.Policy, day: str) -> bool:
+def pays_driving(policy: pb.Policy, day: str) -> bool:
     """Return whether pay floors cover the time spent driving to a pickup for every job kind on ``day`` (ISO 8601)."""
     covered_kinds = set()
     for floor in policy.floors:
@@ -37,7 +36,7 @@ def pays_driving(policy: policy_pb.Policy, day: str) -> bool:
         if terms.per_hour or terms.per_minute_thousandths:
             covered_kinds.add(floor.kind)
 
-    if types_pb.JOB_KIND_UNSPECIFIED in covered_kinds:  # this floor applies to all job kinds
+    if pb.JOB_KIND_UNSPECIFIED in covered_kinds:  # this floor applies to all job kinds
         return True
     return all(tariff.kind in covered_kinds for tariff in policy.pays)
 
@@ -55,12 +54,12 @@ QUIET_S = 2 * 3600
 ESTIMATE_HOLDS_US = 1800 * SECOND
 
 
-def estimates_meals(policy: policy_pb.Policy, kind: types_pb.JobKind.ValueType) -> bool:
+def estimates_meals(policy: pb.Policy, kind: pb.JobKind.ValueType) -> bool:
     """Return whether the market estimates meal preparation time for jobs of this kind that have no ready time."""
-    return kind == types_pb.JOB_KIND_DELIVERY and policy.jobs.estimates.HasField("preparation")
+    return kind == pb.JOB_KIND_DELIVERY and policy.jobs.estimates.HasField("preparation")
 
 
-def remove_free_waiting(tariff: policy_pb.Tariff) -> policy_pb.Tariff:
+def remove_free_waiting(tariff: pb.Tariff) -> pb.Tariff:
     """Return the tariff without its free wait time, for waits caused by the market's own estimate."""
     waiting_tariff = copy_message(tariff)
     waiting_tariff.ClearField("waiting_free")

@@ -19,15 +19,12 @@ from gig.client.server import Credentials, Metadata, Server, Token
 from gig.v1 import access_service_pb2_grpc as access_rpc
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from gig.v1 import log_service_pb2 as log_pb  # noqa: F401 - for _methods
 from gig.v1 import operations_service_pb2_grpc as operations_rpc
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
-from gig.v1 import page_service_pb2 as page_pb  # noqa: F401 - for _methods
 from gig.v1 import pay_service_pb2_grpc as pay_rpc
 from gig.v1 import people_service_pb2_grpc as people_rpc
 from gig.v1 import rating_service_pb2_grpc as rating_rpc
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
-from gig.v1 import webhook_service_pb2 as webhook_pb  # noqa: F401 - for _methods
 
 # The server's rate limiter counts a larger page as several requests.
 PAGE_SIZE = 99

@@ -22,12 +22,7 @@ from gig.client.messages import (
 )
 from gig.client.person import AsyncPerson
 from gig.client.server import Server, Token
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.types_pb2 import Place, VehicleType
+from gig.v1 import pb
 
 Vehicle: TypeAlias = Literal["car", "van", "motorcycle", "bicycle", "cargo_bike", "foot"]
 ExpenseKind: TypeAlias = Literal["toll", "parking", "congestion_charge", "airport_fee"]
@@ -68,7 +63,7 @@ class AsyncCourierClient(AsyncPerson):
     """
 
     _role = "courier"
-    _side = job_pb.ACTOR_COURIER
+    _side = pb.ACTOR_COURIER
 
     def __init__(
         self,
@@ -120,10 +115,10 @@ class AsyncCourierClient(AsyncPerson):
         Raises:
             InvalidRequest: ``shift_end`` has no time zone.
         """
-        profile = courier_pb.CourierProfile(
-            vehicle_type=VehicleType.Value(f"VEHICLE_TYPE_{vehicle.upper()}"), skills=skills, speed_mps=speed_mps
+        profile = pb.CourierProfile(
+            vehicle_type=pb.VehicleType.Value(f"VEHICLE_TYPE_{vehicle.upper()}"), skills=skills, speed_mps=speed_mps
         )
-        online = courier_pb.GoOnline(
+        online = pb.GoOnline(
             profile=profile,
             position=to_position(at),
             shift_end=to_timestamp(shift_end, "shift_end"),
@@ -137,14 +132,14 @@ class AsyncCourierClient(AsyncPerson):
 
         Jobs that you have not picked up are reassigned. You must first finish any job that you have picked up.
         """
-        offline = courier_pb.GoOffline(reason=reason)
+        offline = pb.GoOffline(reason=reason)
         set_device_time(offline.occurred_time, self._clock())
         self._send(go_offline=offline)
 
     async def set_destination(self, to: AnyPosition | None) -> None:
         """Limit offers to jobs that take you closer to a destination, such as home. Pass None to clear it."""
         destination = None if to is None else to_position(to)
-        self._send(set_destination=courier_pb.SetDestination(destination=destination))
+        self._send(set_destination=pb.SetDestination(destination=destination))
 
     async def report_position(
         self, at: AnyPosition, measured: datetime | None = None, *, accuracy_metres: float = 0
@@ -167,7 +162,7 @@ class AsyncCourierClient(AsyncPerson):
 
     # --- offers and jobs
 
-    async def accept(self, offer: str | offer_pb.Offer) -> None:
+    async def accept(self, offer: str | pb.Offer) -> None:
         """Accept an offer and all the jobs in it. If it comes from a ``ReservationOffer``, this reserves the job.
 
         ``events`` yields ``Refused`` if the offer is no longer open, for example because it has timed out.
@@ -175,18 +170,18 @@ class AsyncCourierClient(AsyncPerson):
         Args:
             offer: The offer or its ID.
         """
-        self._answer_offer(offer, courier_pb.ANSWER_ACCEPT, "")
+        self._answer_offer(offer, pb.ANSWER_ACCEPT, "")
 
-    async def decline(self, offer: str | offer_pb.Offer, reason: str = "") -> None:
+    async def decline(self, offer: str | pb.Offer, reason: str = "") -> None:
         """Decline an offer. There is no penalty for declining.
 
         Args:
             offer: The offer or its ID.
             reason: An optional explanation of at most 200 characters.
         """
-        self._answer_offer(offer, courier_pb.ANSWER_DECLINE, reason)
+        self._answer_offer(offer, pb.ANSWER_DECLINE, reason)
 
-    async def advice(self, *, request_id: str = "") -> courier_pb.RequestAdviceResponse:
+    async def advice(self, *, request_id: str = "") -> pb.RequestAdviceResponse:
         """Ask where the wait for a job is likely to be shortest.
 
         Args:
@@ -200,10 +195,10 @@ class AsyncCourierClient(AsyncPerson):
         """
         await self._session.flush(postponed=False)
 
-        request = courier_pb.RequestAdviceRequest(request_id=request_id or new_request_id(), courier_id=self._person_id)
+        request = pb.RequestAdviceRequest(request_id=request_id or new_request_id(), courier_id=self._person_id)
         return await self._connection.call(self._connection.couriers.RequestAdvice, request)
 
-    async def confirm(self, job: AnyJob, *, request_id: str = "") -> job_pb.Job:
+    async def confirm(self, job: AnyJob, *, request_id: str = "") -> pb.Job:
         """Confirm a reserved job in response to a ``ConfirmationRequest``.
 
         Args:
@@ -220,14 +215,14 @@ class AsyncCourierClient(AsyncPerson):
         """
         await self._session.flush(postponed=False)
 
-        request = courier_pb.ConfirmReservationRequest(
+        request = pb.ConfirmReservationRequest(
             request_id=request_id or new_request_id(), courier_id=self._person_id, job_id=get_job_id(job)
         )
 
         response = await self._connection.call(self._connection.couriers.ConfirmReservation, request)
         return response.job
 
-    async def give_back(self, job: AnyJob, reason: str = "", *, request_id: str = "") -> job_pb.Job:
+    async def give_back(self, job: AnyJob, reason: str = "", *, request_id: str = "") -> pb.Job:
         """Release a reserved job before it starts. There is no penalty for doing so.
 
         Args:
@@ -244,7 +239,7 @@ class AsyncCourierClient(AsyncPerson):
         """
         await self._session.flush(postponed=False)
 
-        request = courier_pb.GiveBackReservationRequest(
+        request = pb.GiveBackReservationRequest(
             request_id=request_id or new_request_id(),
             courier_id=self._person_id,
             job_id=get_job_id(job),
@@ -254,18 +249,18 @@ class AsyncCourierClient(AsyncPerson):
         response = await self._connection.call(self._connection.couriers.GiveBackReservation, request)
         return response.job
 
-    async def accept_change(self, change: job_pb.JobChange) -> None:
+    async def accept_change(self, change: pb.JobChange) -> None:
         """Accept a client's proposed change to a job, including the new pay, distance and times."""
-        self._answer_change(change, courier_pb.ANSWER_ACCEPT, "")
+        self._answer_change(change, pb.ANSWER_ACCEPT, "")
 
-    async def decline_change(self, change: job_pb.JobChange, reason: str = "") -> None:
+    async def decline_change(self, change: pb.JobChange, reason: str = "") -> None:
         """Decline a proposed change, leaving the job as it is. There is no penalty for declining.
 
         Args:
             change: The change received from ``events``.
             reason: An optional explanation of at most 200 characters.
         """
-        self._answer_change(change, courier_pb.ANSWER_DECLINE, reason)
+        self._answer_change(change, pb.ANSWER_DECLINE, reason)
 
     async def arrive(self, job: AnyJob, *, stop: int = 0) -> None:
         """Report that you have arrived at the pickup or a later stop.
@@ -274,11 +269,11 @@ class AsyncCourierClient(AsyncPerson):
             job: The job or its ID.
             stop: A ``stop_id`` from ``Job.stops``. Defaults to the pickup.
         """
-        self._report_step(job, courier_pb.PROGRESS_STEP_ARRIVED, stop=stop)
+        self._report_step(job, pb.PROGRESS_STEP_ARRIVED, stop=stop)
 
     async def arrive_at_dropoff(self, job: AnyJob) -> None:
         """Report that you have arrived at the drop-off. Paid wait time there is counted from this report."""
-        self._report_step(job, courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF)
+        self._report_step(job, pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF)
 
     async def pick_up(self, job: AnyJob, code: str = "") -> None:
         """Report that you have picked up the rider or goods.
@@ -290,7 +285,7 @@ class AsyncCourierClient(AsyncPerson):
             job: The job or its ID.
             code: The six-digit code given to you at the pickup, if the job requires one.
         """
-        self._report_step(job, courier_pb.PROGRESS_STEP_PICKED_UP, code=code)
+        self._report_step(job, pb.PROGRESS_STEP_PICKED_UP, code=code)
 
     async def complete(
         self, job: AnyJob, code: str = "", *, stop: int = 0, cash: int | None = None, cash_reason: str = ""
@@ -308,7 +303,7 @@ class AsyncCourierClient(AsyncPerson):
         """
         self._report_step(
             job,
-            courier_pb.PROGRESS_STEP_COMPLETED,
+            pb.PROGRESS_STEP_COMPLETED,
             code=code,
             stop=stop,
             cash_minor_units=cash,
@@ -323,7 +318,7 @@ class AsyncCourierClient(AsyncPerson):
             stop: A ``stop_id`` from ``Job.stops``.
             reason: An optional explanation of at most 200 characters.
         """
-        self._report_step(job, courier_pb.PROGRESS_STEP_FAILED, reason, stop=stop)
+        self._report_step(job, pb.PROGRESS_STEP_FAILED, reason, stop=stop)
 
     async def nobody_there(self, job: AnyJob, reason: str = "", *, stop: int = 0) -> None:
         """Report that nobody is available to receive the goods at the drop-off or another stop.
@@ -336,9 +331,9 @@ class AsyncCourierClient(AsyncPerson):
             reason: An optional explanation of at most 200 characters.
             stop: A ``stop_id`` from ``Job.stops``. Defaults to the last stop.
         """
-        self._report_step(job, courier_pb.PROGRESS_STEP_FAILED, reason, stop=stop, nobody_there=True)
+        self._report_step(job, pb.PROGRESS_STEP_FAILED, reason, stop=stop, nobody_there=True)
 
-    async def try_again(self, job: AnyJob, place: AnyPosition | Place | None = None, *, stop: int = 0) -> None:
+    async def try_again(self, job: AnyJob, place: AnyPosition | pb.Place | None = None, *, stop: int = 0) -> None:
         """Retry a failed stop next, instead of returning the goods. Call ``complete`` once it is done.
 
         Args:
@@ -347,9 +342,9 @@ class AsyncCourierClient(AsyncPerson):
             stop: The ``stop_id`` of the failed stop. Defaults to the drop-off.
         """
         new_place = to_place(place) if place else None
-        self._report_step(job, courier_pb.PROGRESS_STEP_TRY_AGAIN, stop=stop, place=new_place)
+        self._report_step(job, pb.PROGRESS_STEP_TRY_AGAIN, stop=stop, place=new_place)
 
-    async def return_goods(self, job: AnyJob, place: AnyPosition | Place | None = None) -> None:
+    async def return_goods(self, job: AnyJob, place: AnyPosition | pb.Place | None = None) -> None:
         """Take the goods back without a second attempt when nobody was there to receive them.
 
         Args:
@@ -357,11 +352,11 @@ class AsyncCourierClient(AsyncPerson):
             place: Where to take the goods, including coordinates. Defaults to the pickup.
         """
         return_place = to_place(place) if place else None
-        self._report_step(job, courier_pb.PROGRESS_STEP_RETURN, place=return_place)
+        self._report_step(job, pb.PROGRESS_STEP_RETURN, place=return_place)
 
     async def add_proof(
         self, job: AnyJob, kind: Literal["photo", "signature"], image: bytes, *, stop: int = 0, request_id: str = ""
-    ) -> job_pb.Job | None:
+    ) -> pb.Job | None:
         """Attach proof of delivery to a job that you have picked up.
 
         Args:
@@ -380,11 +375,11 @@ class AsyncCourierClient(AsyncPerson):
             NotFound: The job does not exist.
             WrongState: You have not picked up the job, or the stop already has five files.
         """
-        request = courier_pb.AddProofRequest(
+        request = pb.AddProofRequest(
             request_id=request_id or new_request_id(),
             courier_id=self._person_id,
             job_id=get_job_id(job),
-            kind=job_pb.ProofKind.Value(f"PROOF_KIND_{kind.upper()}"),
+            kind=pb.ProofKind.Value(f"PROOF_KIND_{kind.upper()}"),
             content=image,
             stop=stop,
         )
@@ -392,7 +387,7 @@ class AsyncCourierClient(AsyncPerson):
 
     async def add_expense(
         self, job: AnyJob, kind: ExpenseKind, minor_units: int, *, request_id: str = ""
-    ) -> job_pb.Job | None:
+    ) -> pb.Job | None:
         """Claim an expense for a job, at any time from pickup until 30 minutes after the job ends.
 
         Args:
@@ -411,11 +406,11 @@ class AsyncCourierClient(AsyncPerson):
             WrongState: You have not picked up the job, it ended too long ago, it already has ten expenses, or its
                 policy does not reimburse this type of expense.
         """
-        request = pay_pb.AddExpenseRequest(
+        request = pb.AddExpenseRequest(
             request_id=request_id or new_request_id(),
             courier_id=self._person_id,
             job_id=get_job_id(job),
-            kind=job_pb.ExpenseKind.Value(f"EXPENSE_KIND_{kind.upper()}"),
+            kind=pb.ExpenseKind.Value(f"EXPENSE_KIND_{kind.upper()}"),
             minor_units=minor_units,
         )
         return await self._session.call(request)
@@ -429,7 +424,7 @@ class AsyncCourierClient(AsyncPerson):
             goods_left: Set this if you no longer have the goods, and give their location in ``reason``. This ends the
                 job.
         """
-        self._report_step(job, courier_pb.PROGRESS_STEP_FAILED, reason, goods_left=goods_left)
+        self._report_step(job, pb.PROGRESS_STEP_FAILED, reason, goods_left=goods_left)
 
     async def report_no_show(self, job: AnyJob, reason: str = "") -> None:
         """Report that the client did not turn up. You must first wait at the pickup as long as the policy requires.
@@ -438,7 +433,7 @@ class AsyncCourierClient(AsyncPerson):
             job: The job or its ID.
             reason: An optional explanation of at most 200 characters.
         """
-        self._report_step(job, courier_pb.PROGRESS_STEP_NO_SHOW, reason)
+        self._report_step(job, pb.PROGRESS_STEP_NO_SHOW, reason)
 
     async def resend(self, refused: Refused, code: str = "") -> None:
         """Resend a rejected report with its original timestamp.
@@ -448,7 +443,7 @@ class AsyncCourierClient(AsyncPerson):
             code: A corrected pickup or delivery code. Defaults to the original code.
         """
         message = copy.deepcopy(refused.message)
-        if code and isinstance(message, courier_pb.ConnectRequest) and message.HasField("progress"):
+        if code and isinstance(message, pb.ConnectRequest) and message.HasField("progress"):
             message.progress.code = code
         self._session.send(message)
 
@@ -495,27 +490,27 @@ class AsyncCourierClient(AsyncPerson):
 
     # --- pay and rights
 
-    async def state(self) -> courier_pb.GetCourierResponse:
+    async def state(self) -> pb.GetCourierResponse:
         """Return your current state, plan, offer and jobs, along with your hours and pay for this shift.
 
         Raises:
             NotFound: You are not yet a courier in this market.
         """
-        request = courier_pb.GetCourierRequest(courier_id=self._person_id)
+        request = pb.GetCourierRequest(courier_id=self._person_id)
         return await self._connection.call(self._connection.couriers.GetCourier, request)
 
-    async def route(self) -> courier_pb.GetPlanRouteResponse:
+    async def route(self) -> pb.GetPlanRouteResponse:
         """Return your plan and its route geometry, with one leg per stop, starting from your latest position.
 
         Raises:
             NotFound: You are not yet a courier in this market.
         """
-        request = courier_pb.GetPlanRouteRequest(courier_id=self._person_id)
+        request = pb.GetPlanRouteRequest(courier_id=self._person_id)
         return await self._connection.call(self._connection.couriers.GetPlanRoute, request)
 
     async def statement(
         self, since: datetime | None = None, until: datetime | None = None, *, job: AnyJob = ""
-    ) -> pay_pb.GetStatementResponse:
+    ) -> pb.GetStatementResponse:
         """Return your itemised earnings and hours for a period.
 
         Args:
@@ -526,7 +521,7 @@ class AsyncCourierClient(AsyncPerson):
         Raises:
             InvalidRequest: A datetime has no time zone, or ``until`` is not after ``since``.
         """
-        request = pay_pb.GetStatementRequest(
+        request = pb.GetStatementRequest(
             worker_id=self._person_id,
             start_time=to_timestamp(since, "since"),
             end_time=to_timestamp(until, "until"),
@@ -534,16 +529,16 @@ class AsyncCourierClient(AsyncPerson):
         )
         return await self._connection.call(self._connection.pay.GetStatement, request)
 
-    async def measures(self) -> transparency_pb.GetMyMeasuresResponse:
+    async def measures(self) -> pb.GetMyMeasuresResponse:
         """Return your hours, hourly pay and other measures, alongside the market-wide figures.
 
         Raises:
             NotFound: You are not yet a courier in this market.
         """
-        request = transparency_pb.GetMyMeasuresRequest(courier_id=self._person_id)
+        request = pb.GetMyMeasuresRequest(courier_id=self._person_id)
         return await self._connection.call(self._connection.transparency.GetMyMeasures, request)
 
-    async def explain_no_offer(self, job: AnyJob) -> transparency_pb.ExplainNoOfferResponse:
+    async def explain_no_offer(self, job: AnyJob) -> pb.ExplainNoOfferResponse:
         """Explain why you were not offered a job.
 
         Args:
@@ -552,27 +547,23 @@ class AsyncCourierClient(AsyncPerson):
         Raises:
             NotFound: The job does not exist.
         """
-        request = transparency_pb.ExplainNoOfferRequest(courier_id=self._person_id, job_id=get_job_id(job))
+        request = pb.ExplainNoOfferRequest(courier_id=self._person_id, job_id=get_job_id(job))
         return await self._connection.call(self._connection.transparency.ExplainNoOffer, request)
 
     # --- messages on the stream
 
     def _send(self, **message: Any) -> None:
-        self._session.send(courier_pb.ConnectRequest(**message))
+        self._session.send(pb.ConnectRequest(**message))
 
-    def _answer_offer(self, offer: str | offer_pb.Offer, answer: courier_pb.Answer.ValueType, reason: str) -> None:
+    def _answer_offer(self, offer: str | pb.Offer, answer: pb.Answer.ValueType, reason: str) -> None:
         offer_id = offer if isinstance(offer, str) else offer.offer_id
-        self._send(answer=courier_pb.OfferAnswer(offer_id=offer_id, answer=answer, reason=reason))
+        self._send(answer=pb.OfferAnswer(offer_id=offer_id, answer=answer, reason=reason))
 
-    def _answer_change(self, change: job_pb.JobChange, answer: courier_pb.Answer.ValueType, reason: str) -> None:
-        change_answer = courier_pb.ChangeAnswer(
-            job_id=change.job_id, change_id=change.change_id, answer=answer, reason=reason
-        )
+    def _answer_change(self, change: pb.JobChange, answer: pb.Answer.ValueType, reason: str) -> None:
+        change_answer = pb.ChangeAnswer(job_id=change.job_id, change_id=change.change_id, answer=answer, reason=reason)
         self._send(change_answer=change_answer)
 
-    def _report_step(
-        self, job: AnyJob, step: courier_pb.ProgressStep.ValueType, reason: str = "", **fields: Any
-    ) -> None:
-        progress = courier_pb.Progress(job_id=get_job_id(job), step=step, reason=reason, **fields)
+    def _report_step(self, job: AnyJob, step: pb.ProgressStep.ValueType, reason: str = "", **fields: Any) -> None:
+        progress = pb.Progress(job_id=get_job_id(job), step=step, reason=reason, **fields)
         set_device_time(progress.occurred_time, self._clock())
         self._send(progress=progress)

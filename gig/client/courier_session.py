@@ -17,9 +17,7 @@ from gig.client.courier_stream import METHOD, CourierStream
 from gig.client.errors import CallError, LimitReached, NotAuthenticated, Unavailable, parse_error_status
 from gig.client.messages import set_device_time
 from gig.client.outbox import Call, Entry, Message, Outbox, OutboxFile
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import pb
 
 # Timeout for a unary RPC from the outbox, in seconds. Long enough to upload a 2 MiB photo at 100 kbit/s.
 CALL_LIMIT_S = 180.0
@@ -74,9 +72,9 @@ class PositionBatch:
         self._accuracies_m.append(accuracy_m)
         self._times_s.append(time_s)
 
-    def to_message(self) -> courier_pb.LocationBatch:
+    def to_message(self) -> pb.LocationBatch:
         """Build the batch message, omitting timestamps if the device clock is not set."""
-        batch = courier_pb.LocationBatch(latitudes=self._latitudes, longitudes=self._longitudes)
+        batch = pb.LocationBatch(latitudes=self._latitudes, longitudes=self._longitudes)
         if any(self._accuracies_m):
             batch.accuracies_metres.extend(self._accuracies_m)
 
@@ -112,15 +110,15 @@ class Disconnected:
 
 # The events that a courier app receives. Each connection starts with a Welcome containing the courier's state and jobs.
 Event: TypeAlias = (
-    courier_pb.Welcome
-    | offer_pb.Offer
-    | courier_pb.OfferClosed
-    | courier_pb.ReservationOffer
-    | courier_pb.ConfirmationRequest
-    | job_pb.Job
-    | job_pb.JobChange
-    | courier_pb.Courier
-    | courier_pb.Notice
+    pb.Welcome
+    | pb.Offer
+    | pb.OfferClosed
+    | pb.ReservationOffer
+    | pb.ConfirmationRequest
+    | pb.Job
+    | pb.JobChange
+    | pb.Courier
+    | pb.Notice
     | Refused
     | Disconnected
 )
@@ -147,7 +145,7 @@ class CourierSession:
         self._limit_s = connection.retries.limit_s
 
         # The outcome of each unary RPC that a caller is awaiting, or None while it is pending.
-        self._outcomes: dict[Entry, job_pb.Job | CallError | None] = {}
+        self._outcomes: dict[Entry, pb.Job | CallError | None] = {}
         # The rate limit error with the latest reset time, and that time in monotonic seconds.
         self._limit_error: CallError | None = None
         self._limit_ends_s = -math.inf
@@ -178,7 +176,7 @@ class CourierSession:
         self._connect()
         return entry
 
-    async def call(self, request: Call) -> job_pb.Job | None:
+    async def call(self, request: Call) -> pb.Job | None:
         """Send a proof or expense. Return the job, or None if still queued. Raises CallError if rejected."""
         entry = self.send(request)
 
@@ -277,12 +275,12 @@ class CourierSession:
 
     # --- stream callbacks
 
-    def on_welcome(self, welcome: courier_pb.Welcome) -> None:
+    def on_welcome(self, welcome: pb.Welcome) -> None:
         self._connection_error = None
         self._read_clock_offset(welcome.courier)
         self._events.put_nowait(welcome)
 
-    def on_message(self, response: courier_pb.ConnectResponse) -> None:
+    def on_message(self, response: pb.ConnectResponse) -> None:
         kind = response.WhichOneof("message")
         if kind is None:
             return  # Ignore unknown message types from a newer server.
@@ -292,10 +290,10 @@ class CourierSession:
             self._read_clock_offset(event)
         self._events.put_nowait(event)
 
-    def on_ack(self, message: courier_pb.ConnectRequest) -> None:
+    def on_ack(self, message: pb.ConnectRequest) -> None:
         """Do nothing, since the message has already been removed from the outbox."""
 
-    def on_refusal(self, message: courier_pb.ConnectRequest, refusal: courier_pb.Refusal) -> float | None:
+    def on_refusal(self, message: pb.ConnectRequest, refusal: pb.Refusal) -> float | None:
         error = parse_error_status(refusal.status, METHOD)
         retry_s = self._plan_retry(error)
         if retry_s is None:
@@ -310,14 +308,11 @@ class CourierSession:
     async def _make_call(self, entry: Entry, request: Call) -> float | None:
         """Try once to send a proof or expense. Return the retry delay in seconds, or None if the result is final."""
         connection = self._connection
-        method: Any
-        if isinstance(request, courier_pb.AddProofRequest):
-            method = connection.couriers.AddProof
-        else:
-            method = connection.pay.AddExpense
+        is_proof = isinstance(request, pb.AddProofRequest)
+        method: Any = connection.couriers.AddProof if is_proof else connection.pay.AddExpense
         single_attempt = replace(connection.retries, limit_s=CALL_LIMIT_S, attempt_s=math.inf, codes=frozenset())
 
-        outcome: job_pb.Job | CallError
+        outcome: pb.Job | CallError
         try:
             outcome = (await connection.call(method, request, single_attempt)).job
         except CallError as error:
@@ -387,9 +382,9 @@ class CourierSession:
         batch = self._batch.to_message()
         self._batch = PositionBatch()
         self._batch_sent_s = asyncio.get_running_loop().time()
-        self._stream.send(courier_pb.ConnectRequest(locations=batch))
+        self._stream.send(pb.ConnectRequest(locations=batch))
         self._connect()
 
-    def _read_clock_offset(self, courier: courier_pb.Courier) -> None:
+    def _read_clock_offset(self, courier: pb.Courier) -> None:
         if courier.HasField("clock_offset"):
             self.clock_offset = courier.clock_offset.ToTimedelta()

@@ -17,7 +17,7 @@ from gig.client.messages import set_device_time
 from gig.client.outbox import Call, Entry, Message, Outbox, State
 from gig.client.retries import Attempts
 from gig.client.server import Metadata
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 
 METHOD = "Connect"
 # Steps reported within this many seconds are timestamped by the server. Later reports carry the device time.
@@ -37,16 +37,16 @@ _WRITE_ERRORS = (grpc.aio.AioRpcError, asyncio.InvalidStateError)
 class StreamHandler(Protocol):
     """The callbacks that an app implements to handle stream events."""
 
-    def on_welcome(self, welcome: courier_pb.Welcome) -> None:
+    def on_welcome(self, welcome: pb.Welcome) -> None:
         """Handle the first message on a stream, which contains the courier's state."""
 
-    def on_message(self, response: courier_pb.ConnectResponse) -> None:
+    def on_message(self, response: pb.ConnectResponse) -> None:
         """Handle an offer, a job, the courier's state or a notice."""
 
-    def on_ack(self, message: courier_pb.ConnectRequest) -> None:
+    def on_ack(self, message: pb.ConnectRequest) -> None:
         """Handle the acknowledgement of a message."""
 
-    def on_refusal(self, message: courier_pb.ConnectRequest, refusal: courier_pb.Refusal) -> float | None:
+    def on_refusal(self, message: pb.ConnectRequest, refusal: pb.Refusal) -> float | None:
         """Handle a rejected message. Return a retry delay in seconds, or None to drop the message."""
 
     def on_disconnect(self, error: CallError) -> None:
@@ -187,12 +187,12 @@ class CourierStream:
     async def _run_stream(self, call: Any, attempts: Attempts) -> None:
         """Process incoming messages until the stream ends."""
         storage = self.outbox.storage
-        hello = courier_pb.Hello(
+        hello = pb.Hello(
             courier_id=self._courier_id, resume_token=storage.resume_token, last_received=storage.last_received
         )
         set_device_time(hello.client_time, self._clock())
         with contextlib.suppress(*_WRITE_ERRORS):  # The read below raises the server's error status.
-            await call.write(courier_pb.ConnectRequest(hello=hello))
+            await call.write(pb.ConnectRequest(hello=hello))
 
         first_response = await read_message(call, attempts.timeout_s())
         if first_response is None:
@@ -208,12 +208,12 @@ class CourierStream:
         self._handler.on_welcome(first_response.welcome)
         self._write_soon()
 
-        while isinstance(response := await call.read(), courier_pb.ConnectResponse):
+        while isinstance(response := await call.read(), pb.ConnectResponse):
             self._receive(response)
 
     async def _keep_alive(self, metadata: Metadata) -> None:
         """Send keepalive requests while the app has nothing to send, for example because the courier is parked."""
-        request = courier_pb.GetCourierRequest(courier_id=self._courier_id)
+        request = pb.GetCourierRequest(courier_id=self._courier_id)
         while True:
             self._keep_alive_due_s = time.monotonic() + KEEP_ALIVE_S
             while (wait_s := self._keep_alive_due_s - time.monotonic()) > 0:
@@ -231,7 +231,7 @@ class CourierStream:
         for task in self._tasks:
             task.cancel()
 
-    def _receive(self, response: courier_pb.ConnectResponse) -> None:
+    def _receive(self, response: pb.ConnectResponse) -> None:
         match response.WhichOneof("message"):
             case "ack":
                 interval_s = response.ack.upload_interval.ToMilliseconds() / 1000
@@ -239,7 +239,7 @@ class CourierStream:
                     self.upload_interval_s = interval_s
                     self.on_interval_change()
                 for entry in self.outbox.acknowledge(response.ack.number):
-                    assert isinstance(entry.message, courier_pb.ConnectRequest)
+                    assert isinstance(entry.message, pb.ConnectRequest)
                     self._handler.on_ack(entry.message)
                 self._on_response()
             case "refusal":
@@ -253,12 +253,12 @@ class CourierStream:
                     storage.save_session(storage.resume_token, response.number)
                 self._handler.on_message(response)
 
-    def _receive_refusal(self, refusal: courier_pb.Refusal) -> None:
+    def _receive_refusal(self, refusal: pb.Refusal) -> None:
         entry = self.outbox.find_by_number(refusal.number)
         if entry is None:
             return  # The server resends rejections after a reconnection.
 
-        assert isinstance(entry.message, courier_pb.ConnectRequest)
+        assert isinstance(entry.message, pb.ConnectRequest)
         if refusal.status.code == _ALREADY_EXISTS:
             # The server applied this step before restarting. The resent message differs only by its added timestamp.
             self._handler.on_ack(entry.message)
@@ -297,7 +297,7 @@ class CourierStream:
     async def _write(self, call: Any) -> None:
         try:
             while (entry := self.outbox.take()) is not None:
-                if isinstance(entry.message, courier_pb.ConnectRequest):
+                if isinstance(entry.message, pb.ConnectRequest):
                     await call.write(self._apply_device_time(entry.message))
                     self._keep_alive_due_s = time.monotonic() + KEEP_ALIVE_S
                 else:
@@ -327,7 +327,7 @@ class CourierStream:
             self._failure = task.exception()
             self._call.cancel()
 
-    def _apply_device_time(self, message: courier_pb.ConnectRequest) -> courier_pb.ConnectRequest:
+    def _apply_device_time(self, message: pb.ConnectRequest) -> pb.ConnectRequest:
         """Add the current device time to a message, but omit the timestamp for a step that has only just happened."""
         now_s = self._clock()
         if message.HasField("locations"):
@@ -337,7 +337,7 @@ class CourierStream:
         elif message.HasField("progress"):
             age_s = now_s - message.progress.occurred_time.ToMicroseconds() / 1e6
             if age_s < LATE_REPORT_S:
-                untimed_message = courier_pb.ConnectRequest()
+                untimed_message = pb.ConnectRequest()
                 untimed_message.CopyFrom(message)
                 untimed_message.progress.ClearField("occurred_time")
                 return untimed_message

@@ -7,8 +7,7 @@ from collections.abc import Mapping, Sequence
 import grpc
 from google.rpc import error_details_pb2, status_pb2
 
-from gig.v1.job_service_pb2 import AddressCandidates
-from gig.v1.types_pb2 import Place
+from gig.v1 import pb
 
 # The metadata key for a serialised google.rpc.Status.
 _DETAILS_KEY = "grpc-status-details-bin"
@@ -62,7 +61,7 @@ class CallError(Exception):
         fields: Mapping[str, str] | None = None,
         retry_s: float | None = None,
         method: str = "",
-        candidates: Sequence[Place] = (),
+        candidates: Sequence[pb.Place] = (),
     ) -> None:
         super().__init__(message)
         self.code = code
@@ -151,7 +150,7 @@ def parse_error_status(status: status_pb2.Status, method: str = "") -> CallError
     error_info = error_details_pb2.ErrorInfo()
     retry_info = error_details_pb2.RetryInfo()
     bad_request = error_details_pb2.BadRequest()
-    addresses = AddressCandidates()
+    addresses = pb.AddressCandidates()
     retry_s = None
     for detail in status.details:
         detail.Unpack(error_info)

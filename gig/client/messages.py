@@ -10,8 +10,7 @@ from typing import Any, Literal, Protocol, TypeAlias
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from gig.client.errors import NaiveTime
-from gig.v1.job_pb2 import JobSpec, Stop
-from gig.v1.types_pb2 import JOB_KIND_DELIVERY, JOB_KIND_RIDE, Goods, JobKind, Place, Position
+from gig.v1 import pb
 
 
 class WithJobId(Protocol):
@@ -30,9 +29,9 @@ class WithDecisionId(Protocol):
 AnyJob: TypeAlias = str | WithJobId
 AnyDecision: TypeAlias = str | WithDecisionId
 # Latitude and longitude in degrees.
-AnyPosition: TypeAlias = tuple[float, float] | Position
+AnyPosition: TypeAlias = tuple[float, float] | pb.Position
 # A string is treated as an address, which the server geocodes.
-AnyPlace: TypeAlias = AnyPosition | Place | str
+AnyPlace: TypeAlias = AnyPosition | pb.Place | str
 # 2000-01-01 in Unix seconds. A device clock that shows an earlier time is assumed to be unset.
 _MIN_DEVICE_TIME_S = 946_684_800
 
@@ -52,12 +51,12 @@ def new_request_id() -> str:
     return uuid.uuid4().hex
 
 
-def to_position(at: AnyPosition) -> Position:
+def to_position(at: AnyPosition) -> pb.Position:
     """Convert a (latitude, longitude) pair to a Position, if it is not one already."""
-    return at if isinstance(at, Position) else Position(latitude=at[0], longitude=at[1])
+    return at if isinstance(at, pb.Position) else pb.Position(latitude=at[0], longitude=at[1])
 
 
-def place(latitude: float, longitude: float, label: str = "") -> Place:
+def place(latitude: float, longitude: float, label: str = "") -> pb.Place:
     """Create a place from its coordinates.
 
     Args:
@@ -65,18 +64,18 @@ def place(latitude: float, longitude: float, label: str = "") -> Place:
         longitude: In degrees, from -180 to 180.
         label: A display name, such as an address.
     """
-    return Place(position=Position(latitude=latitude, longitude=longitude), label=label)
+    return pb.Place(position=pb.Position(latitude=latitude, longitude=longitude), label=label)
 
 
 def ride(
     pickup: AnyPlace,
     dropoff: AnyPlace,
     *,
-    stops: Iterable[AnyPlace | Stop] = (),
+    stops: Iterable[AnyPlace | pb.Stop] = (),
     pickup_after: datetime | None = None,
     dropoff_before: datetime | None = None,
     hard_dropoff_window: bool = False,
-) -> JobSpec:
+) -> pb.JobSpec:
     """Create the spec for a ride. You can modify it before requesting a quote or placing the job.
 
     Args:
@@ -96,7 +95,7 @@ def ride(
         trip.load.persons = 3
     """
     return _build_spec(
-        JOB_KIND_RIDE,
+        pb.JOB_KIND_RIDE,
         pickup,
         dropoff,
         stops=stops,
@@ -110,12 +109,12 @@ def delivery(
     pickup: AnyPlace,
     dropoff: AnyPlace,
     *,
-    stops: Iterable[AnyPlace | Stop] = (),
+    stops: Iterable[AnyPlace | pb.Stop] = (),
     pickup_after: datetime | None = None,
     dropoff_before: datetime | None = None,
     hard_dropoff_window: bool = False,
     goods: Literal["meal", "express", "parcel"] | None = None,
-) -> JobSpec:
+) -> pb.JobSpec:
     """Create the spec for a delivery. You can modify it before requesting a quote or placing the job.
 
     Args:
@@ -132,7 +131,7 @@ def delivery(
         InvalidRequest: A datetime has no time zone.
     """
     spec = _build_spec(
-        JOB_KIND_DELIVERY,
+        pb.JOB_KIND_DELIVERY,
         pickup,
         dropoff,
         stops=stops,
@@ -141,22 +140,22 @@ def delivery(
         hard_dropoff_window=hard_dropoff_window,
     )
     if goods:
-        spec.goods = Goods.Value(f"GOODS_{goods.upper()}")
+        spec.goods = pb.Goods.Value(f"GOODS_{goods.upper()}")
     return spec
 
 
-def to_place(at: AnyPlace) -> Place:
+def to_place(at: AnyPlace) -> pb.Place:
     """Convert a position or address string to a Place, if it is not one already."""
     if isinstance(at, str):
-        return Place(address=at)
-    if isinstance(at, Place):
+        return pb.Place(address=at)
+    if isinstance(at, pb.Place):
         return at
-    return Place(position=to_position(at))
+    return pb.Place(position=to_position(at))
 
 
-def to_stop(stop: AnyPlace | Stop) -> Stop:
+def to_stop(stop: AnyPlace | pb.Stop) -> pb.Stop:
     """Convert a place to an intermediate Stop, if it is not one already."""
-    return stop if isinstance(stop, Stop) else Stop(place=to_place(stop))
+    return stop if isinstance(stop, pb.Stop) else pb.Stop(place=to_place(stop))
 
 
 def to_timestamp(moment: datetime | None, parameter: str) -> Timestamp | None:
@@ -192,16 +191,16 @@ def set_device_time(stamp: Timestamp, time_s: float) -> bool:
 
 
 def _build_spec(
-    kind: JobKind.ValueType,
+    kind: pb.JobKind.ValueType,
     pickup: AnyPlace,
     dropoff: AnyPlace,
     *,
-    stops: Iterable[AnyPlace | Stop],
+    stops: Iterable[AnyPlace | pb.Stop],
     pickup_after: datetime | None,
     dropoff_before: datetime | None,
     hard_dropoff_window: bool,
-) -> JobSpec:
-    return JobSpec(
+) -> pb.JobSpec:
+    return pb.JobSpec(
         kind=kind,
         pickup=to_place(pickup),
         dropoff=to_place(dropoff),

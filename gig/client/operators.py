@@ -8,17 +8,7 @@ from typing import Any
 
 from gig.client.messages import AnyJob, convert_datetimes, get_job_id, new_request_id, to_timestamp
 from gig.client.person import AsyncClient
-from gig.v1 import access_service_pb2 as access_pb
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import months_pb2 as months_pb
-from gig.v1 import operations_lists_pb2 as lists_pb
-from gig.v1 import operations_service_pb2 as operations_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import people_service_pb2 as people_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 
 
 class AsyncOperatorClient(AsyncClient):
@@ -41,31 +31,31 @@ class AsyncOperatorClient(AsyncClient):
 
     _role = "operator"
 
-    async def market(self) -> oversight_pb.MarketView:
+    async def market(self) -> pb.MarketView:
         """Return an overview of the market, with counts and totals."""
-        request = oversight_pb.GetMarketRequest()
+        request = pb.GetMarketRequest()
         response = await self._connection.call(self._connection.oversight.GetMarket, request)
         return response.market
 
     def attention(
-        self, kind: oversight_pb.AttentionKind.ValueType = oversight_pb.ATTENTION_KIND_UNSPECIFIED
-    ) -> AsyncGenerator[oversight_pb.AttentionItem, None]:
+        self, kind: pb.AttentionKind.ValueType = pb.ATTENTION_KIND_UNSPECIFIED
+    ) -> AsyncGenerator[pb.AttentionItem, None]:
         """Yield the items that need an operator's attention, most urgent first.
 
         Args:
             kind: The kind of item to include. Defaults to all kinds.
         """
-        request = oversight_pb.ListAttentionRequest(kind=kind)
+        request = pb.ListAttentionRequest(kind=kind)
         return self._connection.paginate(self._connection.oversight.ListAttention, request, lambda page: page.items)
 
     async def set_policy(
         self,
-        policy: policy_pb.Policy,
+        policy: pb.Policy,
         effective: datetime | None = None,
         *,
-        based_on: policy_pb.Policy | None = None,
+        based_on: pb.Policy | None = None,
         request_id: str = "",
-    ) -> oversight_pb.SetPolicyResponse:
+    ) -> pb.SetPolicyResponse:
         """Announce a new policy.
 
         Args:
@@ -79,7 +69,7 @@ class AsyncOperatorClient(AsyncClient):
             InvalidRequest: The policy is invalid or uses a different currency, or ``effective`` is out of range or has
                 no time zone.
         """
-        request = oversight_pb.SetPolicyRequest(
+        request = pb.SetPolicyRequest(
             request_id=request_id or new_request_id(),
             operator_id=self._person_id,
             policy=policy,
@@ -89,8 +79,8 @@ class AsyncOperatorClient(AsyncClient):
         return await self._connection.call(self._connection.oversight.SetPolicy, request)
 
     async def intervene(
-        self, /, kind: transparency_pb.InterventionKind.ValueType, reason: str, *, request_id: str = "", **details: Any
-    ) -> operations_pb.InterveneResponse:
+        self, /, kind: pb.InterventionKind.ValueType, reason: str, *, request_id: str = "", **details: Any
+    ) -> pb.InterveneResponse:
         """Intervene in one or more jobs or shifts.
 
         Args:
@@ -111,7 +101,7 @@ class AsyncOperatorClient(AsyncClient):
 
             operator.intervene(INTERVENTION_KIND_CANCEL_JOB, "the shop is closed", job_ids=["job-1"], preview=True)
         """
-        request = operations_pb.InterveneRequest(
+        request = pb.InterveneRequest(
             request_id=request_id or new_request_id(),
             operator_id=self._person_id,
             reason=reason,
@@ -120,7 +110,7 @@ class AsyncOperatorClient(AsyncClient):
         )
         return await self._connection.call(self._connection.operations.Intervene, request)
 
-    async def month(self, month: str = "", person_id: str = "") -> months_pb.GetMonthResponse:
+    async def month(self, month: str = "", person_id: str = "") -> pb.GetMonthResponse:
         """Return a month's accounting periods, showing what clients owe and what couriers and reviewers are owed.
 
         Args:
@@ -130,7 +120,7 @@ class AsyncOperatorClient(AsyncClient):
         Returns:
             A single response that combines all pages. Amounts are in minor units such as cents.
         """
-        request = months_pb.GetMonthRequest(month=month, person_id=person_id, page_size=500)
+        request = pb.GetMonthRequest(month=month, person_id=person_id, page_size=500)
         response = await self._connection.call(self._connection.pay.GetMonth, request)
 
         page = response
@@ -154,9 +144,7 @@ class AsyncOperatorClient(AsyncClient):
             by_job: Break the amounts down by job instead of writing one row per period.
             decimal_comma: Use decimal commas (12,50) and semicolon delimiters, for French and German spreadsheets.
         """
-        request = months_pb.ExportMonthRequest(
-            month=month, person_id=person_id, by_job=by_job, decimal_comma=decimal_comma
-        )
+        request = pb.ExportMonthRequest(month=month, person_id=person_id, by_job=by_job, decimal_comma=decimal_comma)
 
         parts: list[str] = []
         while request.page_token or not parts:
@@ -169,7 +157,7 @@ class AsyncOperatorClient(AsyncClient):
     async def settle_month(
         self,
         month: str,
-        periods: Iterable[months_pb.Period],
+        periods: Iterable[pb.Period],
         reason: str,
         reference: str = "",
         part_minor_units: int | None = None,
@@ -196,7 +184,7 @@ class AsyncOperatorClient(AsyncClient):
         Raises:
             WrongState: A period has changed since you fetched it, so nothing was settled.
         """
-        request = months_pb.SettleMonthRequest(
+        request = pb.SettleMonthRequest(
             request_id=request_id, reason=reason, month=month, reference=reference, release=release, net=net
         )
         for period in periods:
@@ -212,7 +200,7 @@ class AsyncOperatorClient(AsyncClient):
 
     async def invite(
         self, person_id: str, roles: Sequence[str], lifetime: timedelta | None = None, *, request_id: str = ""
-    ) -> access_pb.InvitePersonResponse:
+    ) -> pb.InvitePersonResponse:
         """Create a single-use link that signs in one device.
 
         Args:
@@ -224,7 +212,7 @@ class AsyncOperatorClient(AsyncClient):
         Raises:
             WrongState: The person has too many devices, or this is a retry and the invitation is no longer valid.
         """
-        request = access_pb.InvitePersonRequest(
+        request = pb.InvitePersonRequest(
             request_id=request_id or new_request_id(),
             operator_id=self._person_id,
             person_id=person_id,
@@ -234,13 +222,13 @@ class AsyncOperatorClient(AsyncClient):
             request.lifetime.FromTimedelta(lifetime)
         return await self._connection.call(self._connection.access.InvitePerson, request)
 
-    async def profile(self, person_id: str) -> people_pb.Profile:
+    async def profile(self, person_id: str) -> pb.Profile:
         """Return a person's name, phone number and usual pickup."""
-        request = people_pb.GetProfileRequest(person_id=person_id)
+        request = pb.GetProfileRequest(person_id=person_id)
         response = await self._connection.call(self._connection.people.GetProfile, request)
         return response.profile
 
-    def find_jobs(self, wanted: lists_pb.JobFilter | None = None) -> AsyncGenerator[job_pb.Job, None]:
+    def find_jobs(self, wanted: pb.JobFilter | None = None) -> AsyncGenerator[pb.Job, None]:
         """Yield the jobs that match a filter. Active jobs come first, in order of urgency.
 
         Args:
@@ -249,21 +237,19 @@ class AsyncOperatorClient(AsyncClient):
         Raises:
             InvalidRequest: The filter refers to an unknown zone.
         """
-        request = lists_pb.OperationsServiceListJobsRequest(filter=wanted)
+        request = pb.OperationsServiceListJobsRequest(filter=wanted)
         return self._connection.paginate(self._connection.operations.ListJobs, request, lambda page: page.jobs)
 
-    def find_couriers(
-        self, wanted: lists_pb.CourierFilter | None = None
-    ) -> AsyncGenerator[lists_pb.ListedCourier, None]:
+    def find_couriers(self, wanted: pb.CourierFilter | None = None) -> AsyncGenerator[pb.ListedCourier, None]:
         """Yield the couriers who match a filter. Online couriers come first, starting with the newest shift.
 
         Args:
             wanted: The filter, whose conditions must all be met. Defaults to all couriers.
         """
-        request = lists_pb.ListCouriersRequest(filter=wanted)
+        request = pb.ListCouriersRequest(filter=wanted)
         return self._connection.paginate(self._connection.operations.ListCouriers, request, lambda page: page.couriers)
 
-    def history_of_job(self, job: AnyJob) -> AsyncGenerator[lists_pb.TimelineEntry, None]:
+    def history_of_job(self, job: AnyJob) -> AsyncGenerator[pb.TimelineEntry, None]:
         """Yield a job's history, newest entry first.
 
         Args:
@@ -272,28 +258,28 @@ class AsyncOperatorClient(AsyncClient):
         Raises:
             NotFound: The job does not exist.
         """
-        request = lists_pb.GetTimelineRequest(job_id=get_job_id(job))
+        request = pb.GetTimelineRequest(job_id=get_job_id(job))
         return self._connection.paginate(self._connection.operations.GetTimeline, request, lambda page: page.entries)
 
-    def history_of_courier(self, courier_id: str) -> AsyncGenerator[lists_pb.TimelineEntry, None]:
+    def history_of_courier(self, courier_id: str) -> AsyncGenerator[pb.TimelineEntry, None]:
         """Yield a courier's history, newest entry first.
 
         Raises:
             NotFound: The courier does not exist in this market.
         """
-        request = lists_pb.GetTimelineRequest(courier_id=courier_id)
+        request = pb.GetTimelineRequest(courier_id=courier_id)
         return self._connection.paginate(self._connection.operations.GetTimeline, request, lambda page: page.entries)
 
-    async def courier(self, courier_id: str) -> courier_pb.GetCourierResponse:
+    async def courier(self, courier_id: str) -> pb.GetCourierResponse:
         """Return a courier's state, plan, offer and jobs.
 
         Raises:
             NotFound: The courier does not exist in this market.
         """
-        request = courier_pb.GetCourierRequest(courier_id=courier_id)
+        request = pb.GetCourierRequest(courier_id=courier_id)
         return await self._connection.call(self._connection.couriers.GetCourier, request)
 
-    async def job(self, job: AnyJob) -> job_pb.Job:
+    async def job(self, job: AnyJob) -> pb.Job:
         """Fetch the current state of a job.
 
         Args:
@@ -302,7 +288,7 @@ class AsyncOperatorClient(AsyncClient):
         Raises:
             NotFound: The job does not exist.
         """
-        request = job_service_pb.GetJobRequest(job_id=get_job_id(job))
+        request = pb.GetJobRequest(job_id=get_job_id(job))
         response = await self._connection.call(self._connection.jobs.GetJob, request)
         return response.job
 
@@ -318,6 +304,6 @@ class AsyncOperatorClient(AsyncClient):
         Raises:
             NotFound: The job does not exist.
         """
-        request = job_service_pb.GetTrackingLinkRequest(job_id=get_job_id(job))
+        request = pb.GetTrackingLinkRequest(job_id=get_job_id(job))
         response = await self._connection.call(self._connection.jobs.GetTrackingLink, request)
         return response.link

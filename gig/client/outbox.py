@@ -15,14 +15,13 @@ from typing import TypeAlias, get_args
 import grpc
 
 from gig.client.errors import LimitReached
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import pay_service_pb2 as pay_pb
+from gig.v1 import pb
 
 # --- Entries
 
 # Reports that are sent as unary RPCs rather than on the stream. Their request_id makes retries idempotent.
-Call: TypeAlias = courier_pb.AddProofRequest | pay_pb.AddExpenseRequest
-Message: TypeAlias = courier_pb.ConnectRequest | Call
+Call: TypeAlias = pb.AddProofRequest | pb.AddExpenseRequest
+Message: TypeAlias = pb.ConnectRequest | Call
 
 # Messages with the same subject are delivered in order. The subject is either a job ID or one of these names, which
 # cannot clash with an ID because they contain a space.
@@ -60,7 +59,7 @@ class Entry:
     @property
     def subject(self) -> str:
         """The message's job ID, or a category name if it does not concern a job."""
-        if not isinstance(self.message, courier_pb.ConnectRequest):
+        if not isinstance(self.message, pb.ConnectRequest):
             return self.message.job_id
 
         kind = self.message.WhichOneof("message") or ""
@@ -73,7 +72,7 @@ class Entry:
     @property
     def ends_shift(self) -> bool:
         """Whether the message is a request to go offline."""
-        return isinstance(self.message, courier_pb.ConnectRequest) and self.message.HasField("go_offline")
+        return isinstance(self.message, pb.ConnectRequest) and self.message.HasField("go_offline")
 
 
 # --- The outbox
@@ -153,7 +152,7 @@ class Outbox:
         while self._resend_queue:
             sent_entry = self._resend_queue.popleft()
             if sent_entry.number in self._numbered:
-                assert isinstance(sent_entry.message, courier_pb.ConnectRequest)
+                assert isinstance(sent_entry.message, pb.ConnectRequest)
                 sent_entry.message.skip_ack = sent_entry.subject == _POSITIONS and bool(self._resend_queue)
                 return sent_entry
 
@@ -161,7 +160,7 @@ class Outbox:
         if entry is None:
             return None
 
-        if isinstance(entry.message, courier_pb.ConnectRequest):
+        if isinstance(entry.message, pb.ConnectRequest):
             entry.number = self.storage.give_number(entry.place)
             entry.message.number = entry.number
             can_wait = entry.subject == _POSITIONS and entry.place > self._awaited_place
@@ -177,7 +176,7 @@ class Outbox:
             return
 
         last_entry = next(reversed(self._numbered.values()))
-        assert isinstance(last_entry.message, courier_pb.ConnectRequest)
+        assert isinstance(last_entry.message, pb.ConnectRequest)
         if last_entry.message.skip_ack:
             self._resend_queue.append(last_entry)
 
@@ -343,7 +342,7 @@ class OutboxFile(Storage):
         entries = []
         for place, kind, body, number in rows:
             message = _KINDS[kind].FromString(body)
-            if isinstance(message, courier_pb.ConnectRequest):
+            if isinstance(message, pb.ConnectRequest):
                 message.number = number
             entries.append(Entry(place, message, number))
         return entries

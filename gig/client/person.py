@@ -26,13 +26,7 @@ from gig.client.messages import (
     to_timestamp,
 )
 from gig.client.server import Server, Token
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import options_pb2 as options_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 
 # A placeholder that the server replaces with the caller's ID.
 ME = "(me)"
@@ -94,7 +88,7 @@ class AsyncClient:
         method = self._connection.build_callable(request, streams=True)
         request = self._fill_defaults(request)
 
-        if _get_method_option(request, options_pb.serving).begins_with_state:
+        if _get_method_option(request, pb.serving).begins_with_state:
             async with aclosing(self._connection.watch(method, request, lambda response: response)) as responses:
                 async for response in responses:
                     yield response
@@ -104,12 +98,12 @@ class AsyncClient:
 
     def _fill_defaults(self, request: Message) -> Message:
         """Return a copy of the request, filling in the request ID and caller ID if they are required but missing."""
-        access = _get_method_option(request, options_pb.access)
+        access = _get_method_option(request, pb.access)
         role = self._server.role or self._role
 
         defaults = {"request_id": new_request_id()}
         # Roles listed in ``access.own`` may call the method only for their own data.
-        if f"ROLE_{role.upper()}" in map(options_pb.Role.Name, access.own):
+        if f"ROLE_{role.upper()}" in map(pb.Role.Name, access.own):
             id_field = access.own_field or f"{role}_id"
             defaults[id_field] = self._person_id
 
@@ -119,9 +113,9 @@ class AsyncClient:
                 setattr(request, name, value)
         return request
 
-    async def policy(self) -> oversight_pb.GetPolicyResponse:
+    async def policy(self) -> pb.GetPolicyResponse:
         """Return the current policy and any upcoming policy that has been announced."""
-        return await self._connection.call(self._connection.oversight.GetPolicy, oversight_pb.GetPolicyRequest())
+        return await self._connection.call(self._connection.oversight.GetPolicy, pb.GetPolicyRequest())
 
     async def time_zone(self) -> ZoneInfo:
         """Return the market's time zone, which you should use when displaying times."""
@@ -130,13 +124,11 @@ class AsyncClient:
 
     async def zones(self) -> str:
         """Return the market's zones as GeoJSON."""
-        request = oversight_pb.GetZonesRequest()
+        request = pb.GetZonesRequest()
         response = await self._connection.call(self._connection.oversight.GetZones, request)
         return response.geojson
 
-    async def search_addresses(
-        self, text: str, near: AnyPosition | None = None, limit: int = 5
-    ) -> list[job_service_pb.Address]:
+    async def search_addresses(self, text: str, near: AnyPosition | None = None, limit: int = 5) -> list[pb.Address]:
         """Suggest addresses and places as the user types.
 
         Args:
@@ -150,14 +142,12 @@ class AsyncClient:
         Raises:
             WrongState: Address search is not configured on the server.
         """
-        request = job_service_pb.SearchAddressesRequest(
-            text=text, near=None if near is None else to_position(near), limit=limit
-        )
+        request = pb.SearchAddressesRequest(text=text, near=None if near is None else to_position(near), limit=limit)
 
         response = await self._connection.call(self._connection.jobs.SearchAddresses, request)
         return list(response.addresses)
 
-    async def reverse_geocode(self, at: AnyPosition) -> job_service_pb.Address | None:
+    async def reverse_geocode(self, at: AnyPosition) -> pb.Address | None:
         """Return the house, place or street at a position, or None if there is nothing nearby.
 
         Args:
@@ -166,11 +156,11 @@ class AsyncClient:
         Raises:
             WrongState: Address search is not configured on the server.
         """
-        request = job_service_pb.ReverseGeocodeRequest(position=to_position(at))
+        request = pb.ReverseGeocodeRequest(position=to_position(at))
         response = await self._connection.call(self._connection.jobs.ReverseGeocode, request)
         return response.address if response.HasField("address") else None
 
-    async def explain(self, decision: AnyDecision) -> transparency_pb.Decision:
+    async def explain(self, decision: AnyDecision) -> pb.Decision:
         """Return a decision with its inputs, the alternatives, the rule applied and a one-sentence explanation.
 
         Args:
@@ -180,7 +170,7 @@ class AsyncClient:
             NotFound: The decision does not exist.
             NotAllowed: The decision concerns someone else, and your role does not have access to it.
         """
-        request = transparency_pb.ExplainDecisionRequest(decision_id=get_decision_id(decision))
+        request = pb.ExplainDecisionRequest(decision_id=get_decision_id(decision))
         response = await self._connection.call(self._connection.transparency.ExplainDecision, request)
         return response.decision
 
@@ -205,11 +195,11 @@ class AsyncPerson(AsyncClient):
     """Methods shared by the rider and courier clients, covering ratings, decisions, balances and personal data."""
 
     # Whether the person gives ratings as a client or as a courier.
-    _side: ClassVar[job_pb.Actor.ValueType]
+    _side: ClassVar[pb.Actor.ValueType]
 
     async def rate(
         self, job: AnyJob, stars: int, tags: Collection[str] = (), comment: str = "", *, request_id: str = ""
-    ) -> rating_pb.Rating:
+    ) -> pb.Rating:
         """Rate the other party to a job and return the rating.
 
         Args:
@@ -224,7 +214,7 @@ class AsyncPerson(AsyncClient):
             WrongState: The job is not yours or is not completed, you have already rated it, or the policy's rating
                 window has closed.
         """
-        request = rating_pb.RateJobRequest(
+        request = pb.RateJobRequest(
             request_id=request_id or new_request_id(),
             job_id=get_job_id(job),
             rater=self._side,
@@ -237,32 +227,32 @@ class AsyncPerson(AsyncClient):
         response = await self._connection.call(self._connection.ratings.RateJob, request)
         return response.rating
 
-    async def score(self) -> rating_pb.Score:
+    async def score(self) -> pb.Score:
         """Return your score and how it was calculated."""
-        request = rating_pb.GetScoreRequest(person_id=self._person_id)
+        request = pb.GetScoreRequest(person_id=self._person_id)
         response = await self._connection.call(self._connection.ratings.GetScore, request)
         return response.score
 
-    def ratings(self) -> AsyncGenerator[rating_pb.Rating, None]:
+    def ratings(self) -> AsyncGenerator[pb.Rating, None]:
         """Yield the ratings that you have received."""
-        request = rating_pb.ListRatingsRequest(person_id=self._person_id)
+        request = pb.ListRatingsRequest(person_id=self._person_id)
         return self._connection.paginate(self._connection.ratings.ListRatings, request, lambda page: page.ratings)
 
-    async def standing(self) -> rating_pb.GetStandingResponse:
+    async def standing(self) -> pb.GetStandingResponse:
         """Return your account standing, the data behind it, and how to contest it."""
-        request = rating_pb.GetStandingRequest(person_id=self._person_id)
+        request = pb.GetStandingRequest(person_id=self._person_id)
         return await self._connection.call(self._connection.ratings.GetStanding, request)
 
-    def decisions(self) -> AsyncGenerator[transparency_pb.Decision, None]:
+    def decisions(self) -> AsyncGenerator[pb.Decision, None]:
         """Yield the decisions about you, newest first."""
-        request = transparency_pb.ListDecisionsRequest(person_id=self._person_id)
+        request = pb.ListDecisionsRequest(person_id=self._person_id)
         return self._connection.paginate(
             self._connection.transparency.ListDecisions, request, lambda page: page.decisions
         )
 
     async def contest(
         self, decision: AnyDecision, statement: str, *, request_id: str = ""
-    ) -> transparency_pb.ContestDecisionResponse:
+    ) -> pb.ContestDecisionResponse:
         """Contest a decision. A person will reply in writing by the deadline given in the response.
 
         Args:
@@ -276,7 +266,7 @@ class AsyncPerson(AsyncClient):
             WrongState: The decision is final or already contested, the deadline for contesting it has passed, or you
                 already have 100 contests awaiting a reply.
         """
-        request = transparency_pb.ContestDecisionRequest(
+        request = pb.ContestDecisionRequest(
             request_id=request_id or new_request_id(),
             person_id=self._person_id,
             decision_id=get_decision_id(decision),
@@ -284,7 +274,7 @@ class AsyncPerson(AsyncClient):
         )
         return await self._connection.call(self._connection.transparency.ContestDecision, request)
 
-    async def account(self, since: datetime | None = None, until: datetime | None = None) -> pay_pb.GetAccountResponse:
+    async def account(self, since: datetime | None = None, until: datetime | None = None) -> pb.GetAccountResponse:
         """Return your current balances and your transfers for a period.
 
         Args:
@@ -294,7 +284,7 @@ class AsyncPerson(AsyncClient):
         Raises:
             InvalidRequest: A datetime has no time zone, or ``until`` is not after ``since``.
         """
-        request = pay_pb.GetAccountRequest(
+        request = pb.GetAccountRequest(
             person_id=self._person_id, start_time=to_timestamp(since, "since"), end_time=to_timestamp(until, "until")
         )
         return await self._connection.call(self._connection.pay.GetAccount, request)
@@ -305,11 +295,11 @@ class AsyncPerson(AsyncClient):
         Raises:
             NotFound: The market has no data about you.
         """
-        request = transparency_pb.ExportMyDataRequest(person_id=self._person_id)
+        request = pb.ExportMyDataRequest(person_id=self._person_id)
         parts = await self._connection.download(self._connection.transparency.ExportMyData, request)
         return b"".join(part.chunk for part in parts)
 
-    async def erase_my_data(self, *, request_id: str = "") -> transparency_pb.EraseMyDataResponse:
+    async def erase_my_data(self, *, request_id: str = "") -> pb.EraseMyDataResponse:
         """Erase your identity from the market. This cannot be undone.
 
         If you owe or are owed money, the erasure is deferred and ``postponed`` is set in the response. Erasure can take
@@ -322,9 +312,7 @@ class AsyncPerson(AsyncClient):
             NotFound: The market has no data about you.
             WrongState: You are online, or have an open job, series, reservation or review.
         """
-        request = transparency_pb.EraseMyDataRequest(
-            request_id=request_id or new_request_id(), person_id=self._person_id
-        )
+        request = pb.EraseMyDataRequest(request_id=request_id or new_request_id(), person_id=self._person_id)
         retries = self._connection.retries
         patient = replace(retries, limit_s=max(retries.limit_s, ERASURE_LIMIT_S))
         return await self._connection.call(self._connection.transparency.EraseMyData, request, patient)

@@ -18,12 +18,7 @@ from gig.client.messages import (
     to_timestamp,
 )
 from gig.client.person import AsyncPerson
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import series_pb2 as series_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.types_pb2 import JobKind
+from gig.v1 import pb
 
 
 class AsyncRiderClient(AsyncPerson):
@@ -44,11 +39,11 @@ class AsyncRiderClient(AsyncPerson):
     """
 
     _role = "client"
-    _side = job_pb.ACTOR_CLIENT
+    _side = pb.ACTOR_CLIENT
 
     async def availability(
         self, pickup: AnyPosition, kind: Literal["ride", "delivery"] = "ride"
-    ) -> job_service_pb.GetAvailabilityResponse:
+    ) -> pb.GetAvailabilityResponse:
         """Return the approximate number of couriers near a pickup, the expected wait time and the surge multiplier.
 
         Call this when the user selects a pickup, but no more than once per second.
@@ -60,12 +55,12 @@ class AsyncRiderClient(AsyncPerson):
         Raises:
             InvalidRequest: The market does not support this kind of job, or a geofence blocks pickups there.
         """
-        request = job_service_pb.GetAvailabilityRequest(
-            client_id=self._person_id, pickup=to_position(pickup), kind=JobKind.Value(f"JOB_KIND_{kind.upper()}")
+        request = pb.GetAvailabilityRequest(
+            client_id=self._person_id, pickup=to_position(pickup), kind=pb.JobKind.Value(f"JOB_KIND_{kind.upper()}")
         )
         return await self._connection.call(self._connection.jobs.GetAvailability, request)
 
-    async def quote(self, spec: job_pb.JobSpec, *, request_id: str = "") -> job_service_pb.Quote:
+    async def quote(self, spec: pb.JobSpec, *, request_id: str = "") -> pb.Quote:
         """Get a price for a job without placing it. The quote is valid until its ``expire_time``.
 
         Args:
@@ -81,14 +76,12 @@ class AsyncRiderClient(AsyncPerson):
             WrongState: The market has paused new jobs at the pickup, or your account is restricted.
             LimitReached: You have too many open quotes.
         """
-        request = job_service_pb.QuoteJobRequest(
-            request_id=request_id or new_request_id(), client_id=self._person_id, spec=spec
-        )
+        request = pb.QuoteJobRequest(request_id=request_id or new_request_id(), client_id=self._person_id, spec=spec)
 
         response = await self._connection.call(self._connection.jobs.QuoteJob, request)
         return response.quote
 
-    async def place(self, order: job_service_pb.Quote | job_pb.JobSpec, *, request_id: str = "") -> job_pb.Job:
+    async def place(self, order: pb.Quote | pb.JobSpec, *, request_id: str = "") -> pb.Job:
         """Place a job at a previously quoted price or at the current price.
 
         Args:
@@ -107,8 +100,8 @@ class AsyncRiderClient(AsyncPerson):
                 your account is restricted.
             LimitReached: You have too many open jobs.
         """
-        request = job_service_pb.PlaceJobRequest(request_id=request_id or new_request_id(), client_id=self._person_id)
-        if isinstance(order, job_service_pb.Quote):
+        request = pb.PlaceJobRequest(request_id=request_id or new_request_id(), client_id=self._person_id)
+        if isinstance(order, pb.Quote):
             request.quote_id = order.quote_id
         else:
             request.spec.CopyFrom(order)
@@ -116,7 +109,7 @@ class AsyncRiderClient(AsyncPerson):
         response = await self._connection.call(self._connection.jobs.PlaceJob, request)
         return response.job
 
-    async def job(self, job: AnyJob) -> job_pb.Job:
+    async def job(self, job: AnyJob) -> pb.Job:
         """Fetch the current state of a job.
 
         Args:
@@ -126,11 +119,11 @@ class AsyncRiderClient(AsyncPerson):
             NotFound: The job does not exist.
             NotAllowed: The job belongs to another client.
         """
-        request = job_service_pb.GetJobRequest(job_id=get_job_id(job))
+        request = pb.GetJobRequest(job_id=get_job_id(job))
         response = await self._connection.call(self._connection.jobs.GetJob, request)
         return response.job
 
-    async def route(self, job: AnyJob | job_service_pb.Quote) -> list[job_pb.RouteLeg]:
+    async def route(self, job: AnyJob | pb.Quote) -> list[pb.RouteLeg]:
         """Return the route geometry for a job or quote, with one leg for each stop after the pickup.
 
         Args:
@@ -140,18 +133,18 @@ class AsyncRiderClient(AsyncPerson):
             NotFound: The job or quote does not exist.
             NotAllowed: The job or quote belongs to another client.
         """
-        job_id = job.quote_id if isinstance(job, job_service_pb.Quote) else get_job_id(job)
-        request = job_service_pb.GetJobRouteRequest(job_id=job_id)
+        job_id = job.quote_id if isinstance(job, pb.Quote) else get_job_id(job)
+        request = pb.GetJobRouteRequest(job_id=job_id)
         response = await self._connection.call(self._connection.jobs.GetJobRoute, request)
         return list(response.legs)
 
-    def jobs(self, *states: job_pb.JobState.ValueType) -> AsyncGenerator[job_pb.Job, None]:
+    def jobs(self, *states: pb.JobState.ValueType) -> AsyncGenerator[pb.Job, None]:
         """Yield your jobs, newest first.
 
         Args:
             *states: The job states to include. Defaults to all states.
         """
-        request = job_service_pb.ListJobsRequest(client_id=self._person_id, states=states)
+        request = pb.ListJobsRequest(client_id=self._person_id, states=states)
         return self._connection.paginate(self._connection.jobs.ListJobs, request, lambda page: page.jobs)
 
     async def tracking_link(self, job: AnyJob) -> str:
@@ -167,11 +160,11 @@ class AsyncRiderClient(AsyncPerson):
             NotFound: The job does not exist.
             NotAllowed: The job belongs to another client.
         """
-        request = job_service_pb.GetTrackingLinkRequest(job_id=get_job_id(job))
+        request = pb.GetTrackingLinkRequest(job_id=get_job_id(job))
         response = await self._connection.call(self._connection.jobs.GetTrackingLink, request)
         return response.link
 
-    def watch(self, job: AnyJob) -> AsyncGenerator[job_pb.Job, None]:
+    def watch(self, job: AnyJob) -> AsyncGenerator[pb.Job, None]:
         """Yield a job's current state and then every update until the job ends, reconnecting automatically.
 
         Args:
@@ -182,21 +175,21 @@ class AsyncRiderClient(AsyncPerson):
             NotAllowed: The job belongs to another client.
             Unavailable: The initial state did not arrive within ``Retries.limit_s``.
         """
-        request = job_service_pb.WatchJobRequest(job_id=get_job_id(job))
+        request = pb.WatchJobRequest(job_id=get_job_id(job))
         return self._connection.watch(self._connection.jobs.WatchJob, request, lambda update: update.job)
 
     async def quote_change(
         self,
         job: AnyJob,
         *,
-        pickup: AnyPlace | job_service_pb.Pickup | None = None,
+        pickup: AnyPlace | pb.Pickup | None = None,
         pickup_after: datetime | None = None,
-        stops: Iterable[AnyPlace | job_pb.Stop] | None = None,
-        dropoff: AnyPlace | job_service_pb.Dropoff | None = None,
+        stops: Iterable[AnyPlace | pb.Stop] | None = None,
+        dropoff: AnyPlace | pb.Dropoff | None = None,
         replace: bool = False,
-        spec: job_pb.JobSpec | None = None,
+        spec: pb.JobSpec | None = None,
         request_id: str = "",
-    ) -> job_pb.JobChange:
+    ) -> pb.JobChange:
         """Get a price for changing a job and check whether the change is possible, without applying it.
 
         Args:
@@ -220,7 +213,7 @@ class AsyncRiderClient(AsyncPerson):
             WrongState: The job is not yours or not in progress, the courier has already reached an affected stop, or
                 the courier has not yet answered your previous change.
         """
-        request = job_service_pb.QuoteChangeRequest(
+        request = pb.QuoteChangeRequest(
             request_id=request_id or new_request_id(),
             client_id=self._person_id,
             job_id=get_job_id(job),
@@ -229,8 +222,8 @@ class AsyncRiderClient(AsyncPerson):
         )
 
         if pickup is not None:
-            if not isinstance(pickup, job_service_pb.Pickup):
-                pickup = job_service_pb.Pickup(place=to_place(pickup))
+            if not isinstance(pickup, pb.Pickup):
+                pickup = pb.Pickup(place=to_place(pickup))
             request.pickup.CopyFrom(pickup)
 
         pickup_time = to_timestamp(pickup_after, "pickup_after")
@@ -242,14 +235,14 @@ class AsyncRiderClient(AsyncPerson):
             request.stops.stops.extend(map(to_stop, stops))
 
         if dropoff is not None:
-            if not isinstance(dropoff, job_service_pb.Dropoff):
-                dropoff = job_service_pb.Dropoff(place=to_place(dropoff))
+            if not isinstance(dropoff, pb.Dropoff):
+                dropoff = pb.Dropoff(place=to_place(dropoff))
             request.dropoff.CopyFrom(dropoff)
 
         response = await self._connection.call(self._connection.jobs.QuoteChange, request)
         return response.change
 
-    async def change(self, change: job_pb.JobChange, *, request_id: str = "") -> job_pb.Job:
+    async def change(self, change: pb.JobChange, *, request_id: str = "") -> pb.Job:
         """Accept a quoted change.
 
         Args:
@@ -263,7 +256,7 @@ class AsyncRiderClient(AsyncPerson):
             NotFound: A newer change has replaced this one, or the job has changed since the quote.
             WrongState: The quote is no longer valid, something prevents the change, or the job has ended.
         """
-        request = job_service_pb.ChangeJobRequest(
+        request = pb.ChangeJobRequest(
             request_id=request_id or new_request_id(),
             client_id=self._person_id,
             job_id=change.job_id,
@@ -273,7 +266,7 @@ class AsyncRiderClient(AsyncPerson):
         response = await self._connection.call(self._connection.jobs.ChangeJob, request)
         return response.job
 
-    async def report_ready(self, job: AnyJob, at: datetime | None = None, *, request_id: str = "") -> job_pb.Job:
+    async def report_ready(self, job: AnyJob, at: datetime | None = None, *, request_id: str = "") -> pb.Job:
         """Report when a delivery will be ready for pickup, and return the job. This does not affect the price.
 
         Args:
@@ -287,7 +280,7 @@ class AsyncRiderClient(AsyncPerson):
             NotFound: The job does not exist.
             WrongState: The job is not yours, is not a delivery, or is no longer awaiting pickup.
         """
-        request = job_service_pb.ReportReadyRequest(
+        request = pb.ReportReadyRequest(
             request_id=request_id or new_request_id(),
             reporter_id=self._person_id,
             job_id=get_job_id(job),
@@ -297,7 +290,7 @@ class AsyncRiderClient(AsyncPerson):
         response = await self._connection.call(self._connection.jobs.ReportReady, request)
         return response.job
 
-    async def cancel(self, job: AnyJob, reason: str = "", *, request_id: str = "") -> job_pb.Job:
+    async def cancel(self, job: AnyJob, reason: str = "", *, request_id: str = "") -> pb.Job:
         """Cancel a job before pickup. A fee may apply if a courier has already accepted it.
 
         Args:
@@ -312,7 +305,7 @@ class AsyncRiderClient(AsyncPerson):
             NotFound: The job does not exist.
             WrongState: The job is not yours, has been picked up, or has ended.
         """
-        request = job_service_pb.CancelJobRequest(
+        request = pb.CancelJobRequest(
             request_id=request_id or new_request_id(),
             client_id=self._person_id,
             job_id=get_job_id(job),
@@ -322,9 +315,7 @@ class AsyncRiderClient(AsyncPerson):
         response = await self._connection.call(self._connection.jobs.CancelJob, request)
         return response.job
 
-    async def create_series(
-        self, spec: job_pb.JobSpec, recurrence: series_pb.Recurrence, *, request_id: str = ""
-    ) -> series_pb.JobSeries:
+    async def create_series(self, spec: pb.JobSpec, recurrence: pb.Recurrence, *, request_id: str = "") -> pb.JobSeries:
         """Create a series of recurring jobs. Each job is placed one day before its pickup.
 
         Args:
@@ -341,20 +332,20 @@ class AsyncRiderClient(AsyncPerson):
             weekdays = Recurrence(rule="FREQ=WEEKLY;BYDAY=MO,TU,WE,TH,FR", time_zone="Europe/Paris")
             series = await rider.create_series(ride(HOME, SCHOOL, pickup_after=first), weekdays)
         """
-        request = series_pb.CreateSeriesRequest(
+        request = pb.CreateSeriesRequest(
             request_id=request_id or new_request_id(), client_id=self._person_id, spec=spec, recurrence=recurrence
         )
 
         response = await self._connection.call(self._connection.jobs.CreateSeries, request)
         return response.series
 
-    async def series(self) -> list[series_pb.JobSeries]:
+    async def series(self) -> list[pb.JobSeries]:
         """Return your active and recently ended series, oldest first, with their upcoming pickups."""
-        request = series_pb.ListSeriesRequest(client_id=self._person_id)
+        request = pb.ListSeriesRequest(client_id=self._person_id)
         response = await self._connection.call(self._connection.jobs.ListSeries, request)
         return list(response.series)
 
-    async def skip_date(self, series: series_pb.JobSeries, day: date, *, request_id: str = "") -> series_pb.JobSeries:
+    async def skip_date(self, series: pb.JobSeries, day: date, *, request_id: str = "") -> pb.JobSeries:
         """Skip one date in a series. If the job has already been placed, use ``cancel`` instead.
 
         Args:
@@ -370,7 +361,7 @@ class AsyncRiderClient(AsyncPerson):
             NotFound: The series does not exist.
             WrongState: The series has ended, or has no job left to place on this date.
         """
-        request = series_pb.SkipSeriesDateRequest(
+        request = pb.SkipSeriesDateRequest(
             request_id=request_id or new_request_id(),
             client_id=self._person_id,
             series_id=series.series_id,
@@ -380,7 +371,7 @@ class AsyncRiderClient(AsyncPerson):
         response = await self._connection.call(self._connection.jobs.SkipSeriesDate, request)
         return response.series
 
-    async def change_series(self, changed: series_pb.JobSeries, *, request_id: str = "") -> series_pb.JobSeries:
+    async def change_series(self, changed: pb.JobSeries, *, request_id: str = "") -> pb.JobSeries:
         """Update a series. Only jobs that have not been placed yet are affected.
 
         Args:
@@ -395,7 +386,7 @@ class AsyncRiderClient(AsyncPerson):
             NotFound: The series does not exist.
             WrongState: The series has ended.
         """
-        request = series_pb.ChangeSeriesRequest(
+        request = pb.ChangeSeriesRequest(
             request_id=request_id or new_request_id(),
             client_id=self._person_id,
             series_id=changed.series_id,
@@ -406,7 +397,7 @@ class AsyncRiderClient(AsyncPerson):
         response = await self._connection.call(self._connection.jobs.ChangeSeries, request)
         return response.series
 
-    async def end_series(self, series: series_pb.JobSeries, *, request_id: str = "") -> series_pb.JobSeries:
+    async def end_series(self, series: pb.JobSeries, *, request_id: str = "") -> pb.JobSeries:
         """End a series. Jobs that have already been placed are not affected.
 
         Args:
@@ -420,14 +411,14 @@ class AsyncRiderClient(AsyncPerson):
             NotFound: The series does not exist.
             WrongState: The series has already ended.
         """
-        request = series_pb.EndSeriesRequest(
+        request = pb.EndSeriesRequest(
             request_id=request_id or new_request_id(), client_id=self._person_id, series_id=series.series_id
         )
 
         response = await self._connection.call(self._connection.jobs.EndSeries, request)
         return response.series
 
-    async def proof(self, job: AnyJob, sha256: str = "") -> job_service_pb.GetProofResponse:
+    async def proof(self, job: AnyJob, sha256: str = "") -> pb.GetProofResponse:
         """Download a proof-of-delivery photo or signature.
 
         Args:
@@ -441,10 +432,10 @@ class AsyncRiderClient(AsyncPerson):
             NotFound: The job or the proof does not exist, or the proof was deleted.
             NotAllowed: The job belongs to another client.
         """
-        request = job_service_pb.GetProofRequest(job_id=get_job_id(job), sha256=sha256)
+        request = pb.GetProofRequest(job_id=get_job_id(job), sha256=sha256)
         return await self._connection.call(self._connection.jobs.GetProof, request)
 
-    async def tip(self, job: AnyJob, minor_units: int, *, request_id: str = "") -> pay_pb.AddTipResponse:
+    async def tip(self, job: AnyJob, minor_units: int, *, request_id: str = "") -> pb.AddTipResponse:
         """Tip the courier, who receives the full amount.
 
         Args:
@@ -458,7 +449,7 @@ class AsyncRiderClient(AsyncPerson):
             WrongState: The job is not yours, is not completed or already has ten tips; or the policy allows no tips, or
                 its tip window has closed.
         """
-        request = pay_pb.AddTipRequest(
+        request = pb.AddTipRequest(
             request_id=request_id or new_request_id(),
             client_id=self._person_id,
             job_id=get_job_id(job),
@@ -466,7 +457,7 @@ class AsyncRiderClient(AsyncPerson):
         )
         return await self._connection.call(self._connection.pay.AddTip, request)
 
-    async def explain_wait(self, job: AnyJob) -> transparency_pb.ExplainWaitResponse:
+    async def explain_wait(self, job: AnyJob) -> pb.ExplainWaitResponse:
         """Explain why a job is still waiting for a courier.
 
         Args:
@@ -477,5 +468,5 @@ class AsyncRiderClient(AsyncPerson):
             NotAllowed: The job belongs to another client.
             WrongState: The job is not waiting for a courier.
         """
-        request = transparency_pb.ExplainWaitRequest(job_id=get_job_id(job))
+        request = pb.ExplainWaitRequest(job_id=get_job_id(job))
         return await self._connection.call(self._connection.transparency.ExplainWait, request)

@@ -15,7 +15,7 @@ from typing import Any
 from dispatcher.core.plugins import KINDS
 from dispatcher.market.surge.repositioning import AdviceProblem
 from dispatcher.pricing.plugins import PricingProblem
-from gig.v1.policy_pb2 import Policy
+from gig.v1 import pb
 from load_tests.api.inputs import load_policy, read_trace
 from load_tests.api.results import Folder, Results
 from load_tests.experiments import design, preparing
@@ -57,7 +57,7 @@ class Variant:
     """
 
     label: str
-    policy: str | Path | Policy | None = None
+    policy: str | Path | pb.Policy | None = None
     _: KW_ONLY
     matcher: Matcher | str | None = None
     pricing: Callable[[PricingProblem], Any] | str | None = None
@@ -253,11 +253,11 @@ def _load_variant(variant: Variant, trace: Trace) -> design.Variant:
     policy = variant.policy
     if policy is None:
         policy = preparing.get_default_policy(trace.metadata)
-    if not isinstance(policy, str | Path | Policy):
+    if not isinstance(policy, str | Path | pb.Policy):
         raise ExperimentError(
             f"variants: the policy of {variant.label!r} is a {type(policy).__name__}: use a preset name, a file or "
             "a result of load_policy, and pass plugins by keyword, as in matcher=function"
         )
 
     plugins = load_plugins(**{kind: getattr(variant, kind) for kind in KINDS})
-    return design.Variant(variant.label, policy if isinstance(policy, Policy) else load_policy(policy), plugins)
+    return design.Variant(variant.label, policy if isinstance(policy, pb.Policy) else load_policy(policy), plugins)

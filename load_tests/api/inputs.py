@@ -10,7 +10,7 @@ from typing import Any
 
 from dispatcher import policy as policies
 from dispatcher.core.errors import PolicyError
-from gig.v1.policy_pb2 import Policy
+from gig.v1 import pb
 from load_tests.experiments.parameters import with_values
 from load_tests.traces import reading
 from load_tests.traces.errors import TraceError
@@ -115,7 +115,7 @@ def generate_trace(
     return generate_day(requests, couriers, seed, all_day, (int(hours[0]), int(hours[1])), stops_share)
 
 
-def load_policy(name: str | Path = policies.DEFAULT, changes: Mapping[str, Any] | None = None) -> Policy:
+def load_policy(name: str | Path = policies.DEFAULT, changes: Mapping[str, Any] | None = None) -> pb.Policy:
     """Load a policy, optionally overriding some of its values.
 
     Args:

@@ -26,12 +26,7 @@ from dispatcher.core.times import DAY_US, SECOND
 from dispatcher.log.files import open_log, read_log
 from dispatcher.log.store import open_pool
 from gig.client import AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient, Retries, Server, ride
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import log_service_pb2 as log_pb
-from gig.v1 import months_pb2 as months_pb
-from gig.v1 import operations_lists_pb2 as lists_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from load_tests.benchmarks.harness import Benchmark, Result, missing_for_server, print_progress
 from load_tests.load_generator.processes.server import (
     UNLIMITED,
@@ -141,19 +136,17 @@ def _list_tasks(
     now = datetime.now(UTC)
     month = f"{now - timedelta(days=1):%Y-%m}"
     week: dict[str, Any] = {"worker_id": COURIER, "start_time": now - timedelta(days=7), "end_time": now}
-    notice = transparency_pb.GetReportRequest(
-        kind=transparency_pb.REPORT_KIND_NOTICE, format=transparency_pb.REPORT_FORMAT_PDF
-    )
+    notice = pb.GetReportRequest(kind=pb.REPORT_KIND_NOTICE, format=pb.REPORT_FORMAT_PDF)
 
     def gig(command: str, data_dir: str = "data") -> Task:
         return partial(_run_command, folder, [*command.split(), "--market", market_id, "--data-dir", data_dir])
 
     return {
-        "the newest jobs": partial(operator.call, lists_pb.OperationsServiceListJobsRequest()),
-        "a month's accounts": partial(operator.call, months_pb.GetMonthRequest(month=month)),
-        "a week's statement": partial(courier.call, pay_pb.GetStatementRequest(**week)),
-        "a courier's decisions": partial(courier.call, transparency_pb.ListDecisionsRequest(person_id=COURIER)),
-        "first receipt of a week": partial(courier.call, log_pb.GetReceiptRequest(**week)),
+        "the newest jobs": partial(operator.call, pb.OperationsServiceListJobsRequest()),
+        "a month's accounts": partial(operator.call, pb.GetMonthRequest(month=month)),
+        "a week's statement": partial(courier.call, pb.GetStatementRequest(**week)),
+        "a courier's decisions": partial(courier.call, pb.ListDecisionsRequest(person_id=COURIER)),
+        "first receipt of a week": partial(courier.call, pb.GetReceiptRequest(**week)),
         "first notice": partial(courier.call, notice),
         "gig measures": gig("measures"),
         "gig ledger check": gig("ledger check"),
@@ -186,7 +179,7 @@ async def _time_task(name: str, task: Task, operator: AsyncOperatorClient) -> Re
         while not running.done():
             asked = time.perf_counter()
             client_id = f"client-{CLIENTS - 1 - len(quotes_s) % (CLIENTS // 2)}"
-            await operator.call(job_service_pb.QuoteJobRequest(client_id=client_id, spec=QUOTED_RIDE))
+            await operator.call(pb.QuoteJobRequest(client_id=client_id, spec=QUOTED_RIDE))
             quotes_s.append(time.perf_counter() - asked)
             await asyncio.wait([running], timeout=QUOTE_EVERY_S)
 

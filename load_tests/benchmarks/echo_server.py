@@ -10,8 +10,7 @@ from typing import Any
 
 import grpc
 
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import pb
 
 ECHO = "/bare.Bare/Echo"
 COUNT = "/bare.Bare/Count"
@@ -22,9 +21,7 @@ GRACE_S = 5.0
 async def serve() -> None:
     """Print the port number, then serve requests until standard input closes."""
 
-    async def echo(
-        request: job_service_pb.PlaceJobRequest, _context: grpc.aio.ServicerContext
-    ) -> job_service_pb.PlaceJobRequest:
+    async def echo(request: pb.PlaceJobRequest, _context: grpc.aio.ServicerContext) -> pb.PlaceJobRequest:
         return request
 
     async def count(_requests: object, context: grpc.aio.ServicerContext) -> None:
@@ -32,14 +29,14 @@ async def serve() -> None:
         positions = 0
         while (request := await context.read()) is not grpc.aio.EOF:
             positions += len(request.locations.latitudes)
-        await context.write(courier_pb.ConnectResponse(number=positions))
+        await context.write(pb.ConnectResponse(number=positions))
 
     handlers: dict[str, grpc.RpcMethodHandler[Any, Any]] = {
         "Echo": grpc.unary_unary_rpc_method_handler(
-            echo, job_service_pb.PlaceJobRequest.FromString, job_service_pb.PlaceJobRequest.SerializeToString
+            echo, pb.PlaceJobRequest.FromString, pb.PlaceJobRequest.SerializeToString
         ),
         "Count": grpc.stream_stream_rpc_method_handler(
-            count, courier_pb.ConnectRequest.FromString, courier_pb.ConnectResponse.SerializeToString
+            count, pb.ConnectRequest.FromString, pb.ConnectResponse.SerializeToString
         ),
     }
 

@@ -13,9 +13,8 @@ import grpc
 import numpy as np
 import typer
 
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as rpc
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from load_tests.benchmarks.echo_server import COUNT, running_echo_server
 from load_tests.benchmarks.harness import Benchmark, Peer, Result, missing_for_server, print_progress
 from load_tests.load_generator.people.tokens import Wallet
@@ -35,9 +34,7 @@ async def run(
         grpc.aio.insecure_channel(server.target) as channel,
         running_echo_server() as echo_channel,
     ):
-        count = echo_channel.stream_stream(
-            COUNT, courier_pb.ConnectRequest.SerializeToString, courier_pb.ConnectResponse.FromString
-        )
+        count = echo_channel.stream_stream(COUNT, pb.ConnectRequest.SerializeToString, pb.ConnectResponse.FromString)
         connect = rpc.CourierServiceStub(channel).Connect
 
         for size in BATCH_SIZES:
@@ -86,17 +83,17 @@ async def _count_stream(call: Any, _courier_id: str, size: int, until: float) ->
 
 async def _index_stream(call: Any, courier_id: str, size: int, until: float) -> int:
     """Stream positions to the server's live index and return how many were acknowledged."""
-    await call.write(courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id=courier_id)))
+    await call.write(pb.ConnectRequest(hello=pb.Hello(courier_id=courier_id)))
     welcome = (await call.read()).welcome
 
     number = 0
-    if welcome.courier.state in (courier_pb.COURIER_STATE_UNSPECIFIED, courier_pb.COURIER_STATE_OFFLINE):
+    if welcome.courier.state in (pb.COURIER_STATE_UNSPECIFIED, pb.COURIER_STATE_OFFLINE):
         number = 1
-        online = courier_pb.GoOnline(
-            profile=courier_pb.CourierProfile(vehicle_type=types_pb.VEHICLE_TYPE_CAR),
-            position=types_pb.Position(latitude=40.75, longitude=-73.98),
+        online = pb.GoOnline(
+            profile=pb.CourierProfile(vehicle_type=pb.VEHICLE_TYPE_CAR),
+            position=pb.Position(latitude=40.75, longitude=-73.98),
         )
-        await call.write(courier_pb.ConnectRequest(number=1, go_online=online))
+        await call.write(pb.ConnectRequest(number=1, go_online=online))
 
     ack_reader = asyncio.create_task(_read_acks(call))
     last_number = await _send(call, size, until, number)
@@ -123,8 +120,8 @@ async def _send(call: Any, size: int, until: float, number: int) -> int:
     """Send batches of ``size`` positions until the deadline ``until``, and return the last message number."""
     # The track heads north-east from (40.75, -73.98), where the courier went online.
     track = 40.75 + 0.0001 * np.arange(size)
-    batch = courier_pb.LocationBatch(latitudes=track, longitudes=track - 114.73, offsets_ms=range(size))
-    request = courier_pb.ConnectRequest(locations=batch)
+    batch = pb.LocationBatch(latitudes=track, longitudes=track - 114.73, offsets_ms=range(size))
+    request = pb.ConnectRequest(locations=batch)
 
     while time.perf_counter() < until:
         number += 1

@@ -23,7 +23,7 @@ import typer
 
 from dispatcher import policy as policies
 from dispatcher.core.formatting import pluralise
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from load_tests.benchmarks.harness import Benchmark, Cells, Result, print_progress
 from load_tests.random_streams import draw_for_names
 from load_tests.simulation.instances import meal_days
@@ -200,7 +200,7 @@ def _get_name_and_orders(day: Instance | Trace) -> tuple[str, int]:
 def _replay(day: Instance | Trace, policy_bytes: bytes, peers: Peers) -> dict[str, Any]:
     """Replay a day and validate the solution. Return its metrics and the total elapsed time in seconds."""
     began = time.perf_counter()
-    policy = policy_pb.Policy.FromString(policy_bytes)
+    policy = pb.Policy.FromString(policy_bytes)
 
     with TemporaryDirectory() as folder, rare_collections():
         if isinstance(day, Instance):

@@ -19,8 +19,8 @@ import numpy as np
 import typer
 
 from geo.units import Floats
-from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as rpc
+from gig.v1 import pb
 from load_tests.benchmarks.echo_server import ECHO, running_echo_server
 from load_tests.benchmarks.harness import Benchmark, Peer, Result, missing_for_server, print_progress
 from load_tests.load_generator.people.clients import place_request
@@ -41,9 +41,7 @@ async def run(
         running_echo_server() as echo_channel,
         aiohttp.ClientSession(f"http://127.0.0.1:{server.http_port}") as session,
     ):
-        echo = echo_channel.unary_unary(
-            ECHO, job_service_pb.PlaceJobRequest.SerializeToString, job_service_pb.PlaceJobRequest.FromString
-        )
+        echo = echo_channel.unary_unary(ECHO, pb.PlaceJobRequest.SerializeToString, pb.PlaceJobRequest.FromString)
         place = rpc.JobServiceStub(channel).PlaceJob
         place_over_http = partial(_place_over_http, session)
 
@@ -76,14 +74,14 @@ async def run(
 
 
 async def _place_over_http(
-    session: aiohttp.ClientSession, request: job_service_pb.PlaceJobRequest, metadata: Metadata
-) -> job_service_pb.PlaceJobResponse:
+    session: aiohttp.ClientSession, request: pb.PlaceJobRequest, metadata: Metadata
+) -> pb.PlaceJobResponse:
     """Call PlaceJob over the Connect protocol, using binary protobuf encoding."""
     headers = {"Content-Type": "application/proto", **dict(metadata)}
     path = "/gig.v1.JobService/PlaceJob"
     async with session.post(path, data=request.SerializeToString(), headers=headers) as response:
         response.raise_for_status()
-        return job_service_pb.PlaceJobResponse.FromString(await response.read())
+        return pb.PlaceJobResponse.FromString(await response.read())
 
 
 async def _measure_calls(

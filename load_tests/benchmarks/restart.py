@@ -31,10 +31,8 @@ from dispatcher.log.store import LogStore, open_pool
 from dispatcher.market import Market
 from geo.units import Floats
 from gig.client.messages import new_request_id
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as rpc
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from load_tests.benchmarks.harness import Benchmark, Result, missing_for_server, print_progress
 from load_tests.load_generator.people.clients import place_request
 from load_tests.load_generator.processes.server import UNLIMITED, ServerProcess, make_scratch_directory
@@ -97,7 +95,7 @@ async def run(
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def _generate_log(event_count: int, live_jobs: int) -> Iterator[events_pb.Event]:
+def _generate_log(event_count: int, live_jobs: int) -> Iterator[pb.Event]:
     """Yield about ``event_count`` events from a busy market, then the events for ``live_jobs`` unassigned jobs."""
     busy = BusyMarket(couriers=COURIERS, jobs_an_hour=JOBS_AN_HOUR, hours=event_count / EVENTS_AN_HOUR)
     with progress_bar("Generating a busy market") as report:
@@ -108,13 +106,15 @@ def _generate_log(event_count: int, live_jobs: int) -> Iterator[events_pb.Event]
     now_us = market.time_us + SECOND
     for number in range(live_jobs):
         request = place_request(f"waiting-{number}")
-        command = Command(PlaceJobRequest(client_id=request.client_id, spec=request.spec), item_id=f"waiting-{number}")
+        command = Command(
+            pb.PlaceJobRequest(client_id=request.client_id, spec=request.spec), item_id=f"waiting-{number}"
+        )
         events = market.decide(command, now_us + number)
         market.apply(events)
         yield from events
 
 
-async def _store(folder: Path, log: list[events_pb.Event], tail: int) -> None:
+async def _store(folder: Path, log: list[pb.Event], tail: int) -> None:
     """Store the log as a crash would leave it, with ``tail`` events after the last snapshot."""
     postgres = EmbeddedPostgres(folder)
     postgres.start()
@@ -150,7 +150,7 @@ async def _time_restart(folder: Path) -> tuple[float, float]:
             metadata = server.wallet.client("ann")
             await jobs.PlaceJob(place_request("ann", new_request_id()), metadata=metadata)
             durable_s = time.perf_counter() - began
-            await jobs.ListJobs(job_service_pb.ListJobsRequest(client_id="ann"), metadata=metadata)
+            await jobs.ListJobs(pb.ListJobsRequest(client_id="ann"), metadata=metadata)
             return durable_s, time.perf_counter() - began
     finally:
         await server.crash()
@@ -198,7 +198,7 @@ async def _measure_snapshot_lags(folder: Path, snapshots: int) -> dict[str, dict
 async def _take_snapshots(host: MarketHost, maker: Snapshots, snapshots: int) -> None:
     for number in range(snapshots):
         command = Command(
-            events_pb.DataAccessed(reader_id="bench", role="operator", method="bench", subject_ids=(str(number),))
+            pb.DataAccessed(reader_id="bench", role="operator", method="bench", subject_ids=(str(number),))
         )
         await host.runtime.submit(command, lambda _market: None)
         await host.runtime.wait_for_projections()

@@ -24,9 +24,7 @@ from dispatcher.market.travel.speeds import PROFILES
 from geo.travel.models import Profile
 from geo.travel.roads.files import get_network_folder
 from geo.travel.roads.table import RoadTable
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import QuoteJobRequest
+from gig.v1 import pb
 from load_tests.benchmarks.harness import Result
 from matching.problem import OpenJobs
 from services.routing.router import RouterConfig, Routers
@@ -68,17 +66,17 @@ async def measure_quotes(table: RoadTable, profile: Profile, jobs: OpenJobs) -> 
 
 
 def _build_quote_commands(jobs: OpenJobs, profile: Profile) -> Sequence[Command]:
-    def to_place(latitude: float, longitude: float) -> types_pb.Place:
-        return types_pb.Place(position=types_pb.Position(latitude=latitude, longitude=longitude))
+    def to_place(latitude: float, longitude: float) -> pb.Place:
+        return pb.Place(position=pb.Position(latitude=latitude, longitude=longitude))
 
     vehicles = [vehicle for vehicle, vehicle_profile in PROFILES.items() if vehicle_profile is profile]
-    spec = partial(job_pb.JobSpec, kind=types_pb.JOB_KIND_DELIVERY, vehicle_types=vehicles)
+    spec = partial(pb.JobSpec, kind=pb.JOB_KIND_DELIVERY, vehicle_types=vehicles)
     pickups = map(to_place, jobs.latitude, jobs.longitude)
     dropoffs = map(to_place, jobs.to_latitude, jobs.to_longitude)
 
     commands = []
     for number, (pickup, dropoff) in enumerate(zip(pickups, dropoffs, strict=True)):
-        request = QuoteJobRequest(client_id=f"client-{number}", spec=spec(pickup=pickup, dropoff=dropoff))
+        request = pb.QuoteJobRequest(client_id=f"client-{number}", spec=spec(pickup=pickup, dropoff=dropoff))
         commands.append(Command(request, item_id=f"job-{number}"))
     return commands
 

@@ -11,8 +11,7 @@ import numpy as np
 
 from dispatcher.core.times import SECOND
 from geo.travel.models import StraightLine
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from load_tests.simulation.behaviour.orders import Request
 
 
@@ -30,10 +29,10 @@ class CityPoint:
     key: int
     label: str = ""
 
-    def place(self) -> types_pb.Place:
+    def place(self) -> pb.Place:
         """Convert the point to a protobuf Place."""
-        position = types_pb.Position(latitude=self.latitude, longitude=self.longitude)
-        return types_pb.Place(position=position, label=self.label)
+        position = pb.Position(latitude=self.latitude, longitude=self.longitude)
+        return pb.Place(position=position, label=self.label)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,7 +45,7 @@ class Demand:
     """
 
     at_s: float
-    kind: types_pb.JobKind.ValueType
+    kind: pb.JobKind.ValueType
     client_id: str
     pickup: CityPoint
     dropoff: CityPoint
@@ -110,8 +109,8 @@ def draw_requests(city: City, rng: np.random.Generator, jobs_per_minute: float) 
             at_us=round(demand.at_s * SECOND),
             places=(demand.pickup.latitude, demand.pickup.longitude, demand.dropoff.latitude, demand.dropoff.longitude),
             labels=(demand.pickup.label, demand.dropoff.label),
-            load=types_pb.Load(parcels=len(demand.doors) + 1) if demand.doors else None,
-            stops=[job_pb.Stop(place=door.place(), unloaded=types_pb.Load(parcels=1)) for door in demand.doors],
+            load=pb.Load(parcels=len(demand.doors) + 1) if demand.doors else None,
+            stops=[pb.Stop(place=door.place(), unloaded=pb.Load(parcels=1)) for door in demand.doors],
             ready_us=round((demand.ready_s or 0) * SECOND),
         )
 
@@ -155,7 +154,7 @@ def draw_poisson_demands(
             pickup, dropoff = draw_ride(rng)
             yield Demand(
                 at_s=at_s,
-                kind=types_pb.JOB_KIND_RIDE,
+                kind=pb.JOB_KIND_RIDE,
                 client_id=f"rider-{rng.integers(RIDERS)}",
                 pickup=pickup,
                 dropoff=dropoff,
@@ -172,7 +171,7 @@ def draw_poisson_demands(
             pickup = kitchens[kitchen]
             yield Demand(
                 at_s=at_s,
-                kind=types_pb.JOB_KIND_DELIVERY,
+                kind=pb.JOB_KIND_DELIVERY,
                 client_id=client_id,
                 pickup=pickup,
                 dropoff=dropoff,

@@ -25,7 +25,7 @@ from dispatcher.pricing.tariffs import find_tariff
 from geo.travel.fitting import are_plausible
 from geo.travel.roads.table import RoadTable
 from geo.units import Bools, Floats, Ints
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from load_tests.experiments.design import CALIBRATED
 from load_tests.simulation.behaviour import settings as behaviours
 from load_tests.simulation.behaviour.fitting import MIN_SAMPLES, fit_boarding, fit_patience
@@ -170,7 +170,7 @@ def predict_trips(table: pa.Table, training: Trace, roads: RoadTable | None) -> 
     return metres, seconds
 
 
-def _fit_kind(policy: policy_pb.Policy, kind: str, trips: pl.DataFrame, notes: list[str]) -> bool:
+def _fit_kind(policy: pb.Policy, kind: str, trips: pl.DataFrame, notes: list[str]) -> bool:
     """Fit the policy's fare and pay tariffs for one job kind. Return whether there was enough data to fit either."""
     fare = find_tariff(KINDS[kind], policy.fares)
     pay = find_tariff(KINDS[kind], policy.pays)
@@ -281,11 +281,11 @@ def _compute_prices(rates: Floats, legs: Floats) -> Floats:
     return np.asarray(np.maximum(rates[0] + legs @ rates[1:3], rates[3]))
 
 
-def _get_rates(tariff: policy_pb.Tariff) -> Floats:
+def _get_rates(tariff: pb.Tariff) -> Floats:
     return np.array([getattr(tariff, field) for field in RATES], np.float64)
 
 
-def _to_row(tariff: policy_pb.Tariff) -> dict[str, Any]:
+def _to_row(tariff: pb.Tariff) -> dict[str, Any]:
     """Convert a tariff to a policy file row, restoring the int64 fields that protobuf JSON encodes as strings."""
     row = json_format.MessageToDict(tariff, preserving_proto_field_name=True)
     return row | {field.name: value for field, value in tariff.ListFields() if field.type == field.TYPE_INT64}
@@ -370,7 +370,7 @@ def build_recorded_behaviour(trace: Trace) -> Behaviour:
     return taxi.model_copy(update={"clients": taxi.clients.model_copy(update=clients)})
 
 
-def adapt_behaviour(behaviour: Behaviour, policy: policy_pb.Policy, trace: Trace) -> tuple[Behaviour, list[str]]:
+def adapt_behaviour(behaviour: Behaviour, policy: pb.Policy, trace: Trace) -> tuple[Behaviour, list[str]]:
     """Use the policy's tariffs as the behaviour's usual prices, and disable features that load tests do not support."""
     kind, _ = Counter(trace.requests["kind"].to_pylist()).most_common(1)[0]
     fare = find_tariff(KINDS[kind], policy.fares)

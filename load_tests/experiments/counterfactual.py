@@ -27,9 +27,7 @@ from dispatcher.measures import Window
 from dispatcher.measures.records.window import WHOLE_LOG
 from dispatcher.measures.report import compute_reading
 from dispatcher.measures.units import Unit, format_value
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.oversight_service_pb2 import PolicyPreview
-from gig.v1.types_pb2 import PRICE_LINE_KIND_PLUGIN
+from gig.v1 import pb
 from load_tests.experiments.calibration import (
     build_errors_table,
     extract_recorded_quantities,
@@ -96,8 +94,8 @@ class Rules:
         is_simulated: Whether the log was written by a replay or a demo.
     """
 
-    policy: policy_pb.Policy
-    last_policy: policy_pb.Policy
+    policy: pb.Policy
+    last_policy: pb.Policy
     zones: str
     policy_changes: int
     zone_changes: int
@@ -109,7 +107,7 @@ class Rules:
 
 def read_rules(log: Path) -> Rules:
     """Scan a log for its policies, zones and plugins. Raises TraceError if it does not contain a policy."""
-    policies: list[policy_pb.Policy] = []
+    policies: list[pb.Policy] = []
     zones: list[str] = []
     matchers = set[str]()
     pricing = set[str]()
@@ -123,7 +121,9 @@ def read_rules(log: Path) -> Rules:
         elif event.round_settled.matcher:
             matchers.add(event.round_settled.matcher)
         elif event.HasField("job_placed"):
-            pricing.update(line.rule for line in event.job_placed.job.fare.lines if line.kind == PRICE_LINE_KIND_PLUGIN)
+            pricing.update(
+                line.rule for line in event.job_placed.job.fare.lines if line.kind == pb.PRICE_LINE_KIND_PLUGIN
+            )
 
     if not policies:
         raise TraceError(f"{log}: has no policy; pass a complete log, as written by `gig log export`")
@@ -158,7 +158,7 @@ class Counterfactual:
     log: Path
     trace: Path
     rules: Rules
-    changed: policy_pb.Policy
+    changed: pb.Policy
     behaviour: Behaviour
     seeds: tuple[int, ...]
     matchers: tuple[str, ...] = ()
@@ -179,7 +179,7 @@ class Counterfactual:
         names += [f"pricing {name}" for name in self.rules.pricing]
         return sorted(names)
 
-    def build_variant(self, label: str, policy: policy_pb.Policy) -> Variant:
+    def build_variant(self, label: str, policy: pb.Policy) -> Variant:
         """Build a variant from a policy and its matcher. Raises PolicyError if the matcher is not in ``matchers``."""
         matcher = policy.matching.matcher
         if matcher and matcher not in self.matchers:
@@ -341,7 +341,7 @@ def _with_matcher(rules: Rules, allowed: Sequence[str]) -> Rules:
     return replace(rules, policy=policy, matchers=frozenset(used_matchers[:1]))
 
 
-def _build_changed_policy(policy: policy_pb.Policy, change: list[str] | None, other: str | None) -> policy_pb.Policy:
+def _build_changed_policy(policy: pb.Policy, change: list[str] | None, other: str | None) -> pb.Policy:
     """Load the policy ``other`` if given, otherwise apply the ``--set`` overrides to ``policy``."""
     if other is not None:
         return policies.load(other)
@@ -356,7 +356,7 @@ def _build_changed_policy(policy: policy_pb.Policy, change: list[str] | None, ot
     return with_values(policy, values)
 
 
-def _parse_repricing_window(text: str | None, log: Path, policy: policy_pb.Policy) -> Window:
+def _parse_repricing_window(text: str | None, log: Path, policy: pb.Policy) -> Window:
     """Parse --window. An omitted bound extends to that end of the log, since pay is posted after the last request."""
     if text is None:
         return WHOLE_LOG
@@ -366,7 +366,7 @@ def _parse_repricing_window(text: str | None, log: Path, policy: policy_pb.Polic
     return Window(window.start_us if start else WHOLE_LOG.start_us, window.end_us if end else WHOLE_LOG.end_us)
 
 
-def _report_repricing(preview: PolicyPreview, change: str, rules: Rules, out: Path, as_json: bool) -> None:
+def _report_repricing(preview: pb.PolicyPreview, change: str, rules: Rules, out: Path, as_json: bool) -> None:
     fields = MessageToDict(preview, always_print_fields_with_no_presence=True, preserving_proto_field_name=True)
     data = {"method": "repricing", "simulated_log": rules.is_simulated, **fields}
     out.mkdir(parents=True, exist_ok=True)

@@ -9,7 +9,7 @@ from pathlib import Path
 from dispatcher.core.plugins import NO_PLUGINS, Plugins
 from dispatcher.measures import Window
 from geo.travel.roads.table import RoadTable
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from load_tests.experiments.provenance import code_digest, pack_plugins
 from load_tests.simulation.behaviour.settings import Behaviour
 from load_tests.traces.errors import ExperimentError
@@ -24,7 +24,7 @@ class Variant:
     """A policy and its plugins, with a label for reports."""
 
     label: str
-    policy: policy_pb.Policy
+    policy: pb.Policy
     plugins: Plugins = NO_PLUGINS
 
     @property

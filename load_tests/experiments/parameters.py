@@ -13,7 +13,7 @@ from google.protobuf import json_format
 
 from dispatcher.core.errors import PolicyError
 from dispatcher.policy import apply_changes
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from load_tests.traces.errors import TraceError
 
 NUMBER = re.compile(r"(?P<number>-?\d+(?:\.\d+)?)(?P<unit>s?)")
@@ -81,7 +81,7 @@ def build_grid(parameters: Sequence[Parameter]) -> list[dict[str, Any]]:
     return [dict(zip(paths, values, strict=True)) for values in combinations]
 
 
-def with_values(policy: policy_pb.Policy, values: Mapping[str, Any]) -> policy_pb.Policy:
+def with_values(policy: pb.Policy, values: Mapping[str, Any]) -> pb.Policy:
     """Copy a policy, overriding values by dotted path. None removes a field. Raises PolicyError if invalid."""
     current = json_format.MessageToDict(policy, preserving_proto_field_name=True)
     changes: dict[str, Any] = {"remove": [path for path, value in values.items() if value is None]}

@@ -11,8 +11,7 @@ from dispatcher.log.files import read_log
 from dispatcher.market.engine.market import Market
 from dispatcher.market.repricing.replay import Repricing
 from dispatcher.measures import Window
-from gig.v1.oversight_service_pb2 import PolicyPreview
-from gig.v1.policy_pb2 import Policy
+from gig.v1 import pb
 from load_tests.experiments.reactions import SHORT_RUN_NOTE
 from load_tests.experiments.report.figures import draw_pay_changes
 from services.analysis.page import CaptionedChart, Page, Row, Section
@@ -23,7 +22,9 @@ from services.runtime.process import rare_collections
 METHOD = "The change only affects money, so the recorded work was repriced. No simulation or seeds were used."
 
 
-def reprice_log(log: Path, current: Policy, changed: Policy, window: Window, event_count: int) -> PolicyPreview:
+def reprice_log(
+    log: Path, current: pb.Policy, changed: pb.Policy, window: Window, event_count: int
+) -> pb.PolicyPreview:
     """Reprice the amounts that were posted within the window."""
     repricing = Repricing(Market.new(), current, changed, window.start_us)
     with rare_collections(), show_progress("Repricing", event_count) as report:
@@ -35,7 +36,7 @@ def reprice_log(log: Path, current: Policy, changed: Policy, window: Window, eve
     return repricing.finish()
 
 
-def build_earnings_table(preview: PolicyPreview) -> pl.DataFrame:
+def build_earnings_table(preview: pb.PolicyPreview) -> pl.DataFrame:
     """Tabulate each courier's total and hourly pay before and after the change, in minor units, largest loss first."""
     amounts = ("before", "after", "difference")
     rows = [
@@ -49,7 +50,7 @@ def build_earnings_table(preview: PolicyPreview) -> pl.DataFrame:
     return pl.DataFrame(rows, schema, orient="row").with_columns(hourly)
 
 
-def build_repricing_page(preview: PolicyPreview, change: str, is_simulated: bool) -> Page:
+def build_repricing_page(preview: pb.PolicyPreview, change: str, is_simulated: bool) -> Page:
     """Build the repricing report page. ``change`` describes the policy change as the user specified it."""
     figure = draw_pay_changes(build_earnings_table(preview), preview.currency_code)
     rows = [Row(cells) for cells in list_courier_rows(preview)]

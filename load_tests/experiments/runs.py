@@ -15,7 +15,7 @@ import pyarrow.parquet as pq
 
 from dispatcher.log.files import open_log
 from dispatcher.policy.defaults import get_policy_time_zone
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from load_tests.experiments.design import Run
 from load_tests.experiments.provenance import unpack_plugins
 from load_tests.simulation.behaviour.settings import Behaviour
@@ -74,7 +74,7 @@ def _replay(
     """Replay the trace and return the result files keyed by name, excluding the event log."""
     scenario = prepare_scenario(
         trace,
-        policy_pb.Policy.FromString(run.policy_bytes),
+        pb.Policy.FromString(run.policy_bytes),
         Behaviour.model_validate_json(run.behaviour_json),
         run.seed,
         own_travel=run.own_travel,

@@ -20,7 +20,7 @@ from dispatcher.core.money import get_minor_units_per_unit
 from dispatcher.core.plugins import NO_PLUGINS, Plugins
 from dispatcher.measures import Window
 from dispatcher.measures.units import Part, Unit, format_value
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from load_tests.experiments.assumptions import build_assumptions_section, format_assumptions, list_assumptions
 from load_tests.experiments.comparison import mean_of_known
 from load_tests.experiments.design import Experiment, Run, Variant, plan_runs
@@ -89,7 +89,7 @@ class Sweep:
     """A parameter sweep. ``trials`` is the number of optimiser trials, or 0 for a full grid search."""
 
     trace: Path
-    policy: policy_pb.Policy
+    policy: pb.Policy
     parameters: tuple[Parameter, ...]
     behaviour: Behaviour
     seeds: tuple[int, ...]

@@ -19,18 +19,7 @@ from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.engine.scheduler import Scheduler, SimulatedPositions
 from dispatcher.policy.defaults import SIMULATED_RATING_WINDOW_S, without_client_limits
 from geo.units import Floats, to_e7_array
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, GoOnlineRequest, ReportProgressRequest
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, SetPolicyRequest
-from gig.v1.pay_service_pb2 import AddTipRequest
+from gig.v1 import pb
 from load_tests.simulation.engine import SECRET
 from matching.solve.round import solve
 
@@ -69,7 +58,7 @@ class BusyMarket:
     hours: float
     seed: int = 7
     zones: str = ""
-    log: list[events_pb.Event] = field(default_factory=list)
+    log: list[pb.Event] = field(default_factory=list)
     now: int = START_US
     _market: Market = field(default_factory=Market.new)
     _scheduler: Scheduler = field(init=False)
@@ -81,7 +70,7 @@ class BusyMarket:
     # The surge zone that each nudged courier is heading for, keyed by courier number.
     _goals: dict[int, tuple[float, float]] = field(default_factory=dict)
 
-    def run(self, progress: Callable[[float], None] = lambda _share: None) -> list[events_pb.Event]:
+    def run(self, progress: Callable[[float], None] = lambda _share: None) -> list[pb.Event]:
         """Run the market and return its log."""
         self._rng = np.random.default_rng(self.seed)
         self._positions = self._rng.normal(CENTRE, SPREAD, (self.couriers + 1, 2))
@@ -119,7 +108,7 @@ class BusyMarket:
         self._count += 1
         heapq.heappush(self._queue, (self.now + round(seconds * SECOND), self._count, act))
 
-    def _apply(self, events: list[events_pb.Event]) -> None:
+    def _apply(self, events: list[pb.Event]) -> None:
         self._market.apply(events)
         self.log.extend(events)
         for event in events:
@@ -140,11 +129,11 @@ class BusyMarket:
 
     def _build_online_action(self, courier_id: str, number: int) -> Act:
         def act() -> None:
-            vehicle = types_pb.VEHICLE_TYPE_BICYCLE if number % 5 == 0 else types_pb.VEHICLE_TYPE_CAR
+            vehicle = pb.VEHICLE_TYPE_BICYCLE if number % 5 == 0 else pb.VEHICLE_TYPE_CAR
             latitude, longitude = self._positions[number + 1].tolist()
-            position = types_pb.Position(latitude=latitude, longitude=longitude)
-            online = courier_pb.GoOnline(profile=courier_pb.CourierProfile(vehicle_type=vehicle), position=position)
-            is_online = self._execute(Command(GoOnlineRequest(courier_id=courier_id, online=online)))
+            position = pb.Position(latitude=latitude, longitude=longitude)
+            online = pb.GoOnline(profile=pb.CourierProfile(vehicle_type=vehicle), position=position)
+            is_online = self._execute(Command(pb.GoOnlineRequest(courier_id=courier_id, online=online)))
 
             if is_online and self._happens(LEAVE_SHARE):
                 shift_s = float(self._rng.uniform(0.3, 0.9)) * self.hours * 3600
@@ -154,7 +143,7 @@ class BusyMarket:
 
     def _build_leave_action(self, courier_id: str, number: int) -> Act:
         def act() -> None:
-            self._execute(Command(GoOfflineRequest(courier_id=courier_id, offline=courier_pb.GoOffline(reason="home"))))
+            self._execute(Command(pb.GoOfflineRequest(courier_id=courier_id, offline=pb.GoOffline(reason="home"))))
             if self._happens(0.5):
                 self._schedule_in(1800.0, self._build_online_action(courier_id, number))
 
@@ -176,30 +165,30 @@ class BusyMarket:
 
     # --- jobs
 
-    def _draw_place(self) -> types_pb.Place:
+    def _draw_place(self) -> pb.Place:
         latitude, longitude = self._rng.normal(CENTRE, SPREAD).tolist()
-        return types_pb.Place(position=types_pb.Position(latitude=latitude, longitude=longitude))
+        return pb.Place(position=pb.Position(latitude=latitude, longitude=longitude))
 
     def _build_request_action(self, job_id: str) -> Act:
         def act() -> None:
-            kind = types_pb.JOB_KIND_DELIVERY if self._happens(0.3) else types_pb.JOB_KIND_RIDE
-            spec = job_pb.JobSpec(kind=kind, pickup=self._draw_place(), dropoff=self._draw_place())
+            kind = pb.JOB_KIND_DELIVERY if self._happens(0.3) else pb.JOB_KIND_RIDE
+            spec = pb.JobSpec(kind=kind, pickup=self._draw_place(), dropoff=self._draw_place())
             client_id = f"client-{int(self._rng.integers(0, 5000))}"
 
             if self._happens(QUOTE_SHARE):
-                self._execute(Command(QuoteJobRequest(client_id=client_id, spec=spec), item_id=job_id))
+                self._execute(Command(pb.QuoteJobRequest(client_id=client_id, spec=spec), item_id=job_id))
                 self._schedule_in(20.0, lambda: self._accept_quote(job_id, client_id))
             else:
-                self._execute(Command(PlaceJobRequest(client_id=client_id, spec=spec), item_id=job_id))
+                self._execute(Command(pb.PlaceJobRequest(client_id=client_id, spec=spec), item_id=job_id))
 
             if self._happens(CANCEL_SHARE):
-                cancel = Command(CancelJobRequest(job_id=job_id, client_id=client_id))
+                cancel = Command(pb.CancelJobRequest(job_id=job_id, client_id=client_id))
                 self._schedule_in(float(self._rng.uniform(30, 400)), lambda: self._execute(cancel))
 
         return act
 
     def _accept_quote(self, job_id: str, client_id: str) -> None:
-        self._execute(Command(PlaceJobRequest(quote_id=job_id, client_id=client_id)))
+        self._execute(Command(pb.PlaceJobRequest(quote_id=job_id, client_id=client_id)))
 
     def _run_round(self) -> None:
         """Run any background work that is due and then a matching round, using the same positions for both."""
@@ -215,7 +204,7 @@ class BusyMarket:
 
         self._schedule_in(ROUND_S, self._run_round)
 
-    def _react_to(self, event: events_pb.Event) -> None:
+    def _react_to(self, event: pb.Event) -> None:
         """Schedule people's reactions to an event."""
         match event.WhichOneof("body"):
             case "offer_made":
@@ -233,19 +222,19 @@ class BusyMarket:
             case "review_opened" | "review_claimed" | "review_opinion_given":
                 self._schedule_in(60.0, self._review)
 
-    def _answer(self, offer: offer_pb.Offer) -> None:
+    def _answer(self, offer: pb.Offer) -> None:
         uniform = self._rng.random()
         if uniform < IGNORE_SHARE:
             return
 
         declines = uniform < IGNORE_SHARE + DECLINE_SHARE
-        choice = courier_pb.ANSWER_DECLINE if declines else courier_pb.ANSWER_ACCEPT
-        answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=choice)
-        command = Command(AnswerOfferRequest(courier_id=offer.courier_id, answer=answer))
+        choice = pb.ANSWER_DECLINE if declines else pb.ANSWER_ACCEPT
+        answer = pb.OfferAnswer(offer_id=offer.offer_id, answer=choice)
+        command = Command(pb.AnswerOfferRequest(courier_id=offer.courier_id, answer=answer))
         self._schedule_in(float(self._rng.uniform(1, 12)), lambda: self._execute(command))
 
-    def _drive(self, answered: events_pb.OfferAnswered) -> None:
-        if answered.outcome != courier_pb.OFFER_OUTCOME_ACCEPTED:
+    def _drive(self, answered: pb.OfferAnswered) -> None:
+        if answered.outcome != pb.OFFER_OUTCOME_ACCEPTED:
             return
 
         job = queries.job(self._market, answered.job_ids[0])
@@ -269,8 +258,8 @@ class BusyMarket:
             if job_id not in queries.courier(self._market, courier_id).job_ids:
                 return
 
-            progress = courier_pb.Progress(job_id=job_id, step=parse_enum_value(courier_pb.ProgressStep, name))
-            if not self._execute(Command(ReportProgressRequest(courier_id=courier_id, progress=progress))):
+            progress = pb.Progress(job_id=job_id, step=parse_enum_value(pb.ProgressStep, name))
+            if not self._execute(Command(pb.ReportProgressRequest(courier_id=courier_id, progress=progress))):
                 return
 
             if rest:
@@ -282,34 +271,30 @@ class BusyMarket:
 
     # --- ratings and reviews
 
-    def _give_feedback(self, completed: events_pb.JobCompleted) -> None:
+    def _give_feedback(self, completed: pb.JobCompleted) -> None:
         job_id = completed.job_id
         courier_id = completed.courier_id
         client_id = queries.job(self._market, job_id).client_id
 
         if self._happens(CLIENT_RATING_SHARE):
-            self._schedule_in(
-                float(self._rng.uniform(5, 60)), lambda: self._rate(job_id, job_pb.ACTOR_CLIENT, client_id)
-            )
+            self._schedule_in(float(self._rng.uniform(5, 60)), lambda: self._rate(job_id, pb.ACTOR_CLIENT, client_id))
         if self._happens(COURIER_RATING_SHARE):
-            self._schedule_in(
-                float(self._rng.uniform(5, 60)), lambda: self._rate(job_id, job_pb.ACTOR_COURIER, courier_id)
-            )
+            self._schedule_in(float(self._rng.uniform(5, 60)), lambda: self._rate(job_id, pb.ACTOR_COURIER, courier_id))
         if self._happens(TIP_SHARE):
-            tip = Command(AddTipRequest(job_id=job_id, client_id=client_id, minor_units=100))
+            tip = Command(pb.AddTipRequest(job_id=job_id, client_id=client_id, minor_units=100))
             self._schedule_in(30.0, lambda: self._execute(tip))
 
-    def _rate(self, job_id: str, rater: job_pb.Actor.ValueType, rater_id: str) -> None:
+    def _rate(self, job_id: str, rater: pb.Actor.ValueType, rater_id: str) -> None:
         stars = int(self._rng.choice(5, p=STAR_SHARES)) + 1
         tag = str(self._rng.choice(TAGS)) if stars < 4 else ""
-        request = rating_pb.RateJobRequest(
+        request = pb.RateJobRequest(
             job_id=job_id, rater=rater, rater_id=rater_id, stars=stars, tags=[tag] if tag else []
         )
         self._execute(Command(request))
 
-    def _consider_contest(self, event: events_pb.Event) -> None:
+    def _consider_contest(self, event: pb.Event) -> None:
         rating = event.job_rated.rating
-        is_harmful = rating.rater == job_pb.ACTOR_CLIENT and rating.stars <= 3 and not rating.cause
+        is_harmful = rating.rater == pb.ACTOR_CLIENT and rating.stars <= 3 and not rating.cause
         if is_harmful and self._happens(CONTEST_SHARE):
             current_policy = queries.policy(self._market)
             decision = explain(event, rating.decision_id, rating.rated_id, current_policy)
@@ -322,7 +307,7 @@ class BusyMarket:
         """Have a reviewer claim the most urgent review and decide it shortly afterwards."""
         reviewer = str(self._rng.choice(REVIEWERS))
         log_length = len(self.log)
-        if not self._execute(Command(ClaimReviewRequest(reviewer_id=reviewer, review_id=""))):
+        if not self._execute(Command(pb.ClaimReviewRequest(reviewer_id=reviewer, review_id=""))):
             return
 
         claimed = next(event.review_claimed for event in self.log[log_length:] if event.HasField("review_claimed"))
@@ -330,17 +315,17 @@ class BusyMarket:
 
         is_overturned = self._happens(OVERTURN_SHARE)
         is_restricted = self._happens(0.5)
-        outcome = transparency_pb.REVIEW_OUTCOME_UPHELD
-        level = policy_pb.STANDING_LEVEL_UNSPECIFIED
+        outcome = pb.REVIEW_OUTCOME_UPHELD
+        level = pb.STANDING_LEVEL_UNSPECIFIED
         if is_overturned:
-            outcome = transparency_pb.REVIEW_OUTCOME_OVERTURNED
-        elif review.kind == transparency_pb.REVIEW_KIND_STANDING:
-            level = policy_pb.STANDING_LEVEL_WATCH
+            outcome = pb.REVIEW_OUTCOME_OVERTURNED
+        elif review.kind == pb.REVIEW_KIND_STANDING:
+            level = pb.STANDING_LEVEL_WATCH
             if is_restricted:
-                level = policy_pb.STANDING_LEVEL_RESTRICTED
+                level = pb.STANDING_LEVEL_RESTRICTED
 
         decision = Command(
-            DecideReviewRequest(
+            pb.DecideReviewRequest(
                 reviewer_id=reviewer,
                 review_id=claimed.review_id,
                 outcome=outcome,
@@ -355,10 +340,10 @@ class BusyMarket:
         for tariff in new_policy.pays:
             tariff.base += 60
             tariff.per_minute -= 6
-        self._execute(Command(SetPolicyRequest(policy=new_policy, operator_id="olu")))
+        self._execute(Command(pb.SetPolicyRequest(policy=new_policy, operator_id="olu")))
 
 
-def _load_policy() -> policy_pb.Policy:
+def _load_policy() -> pb.Policy:
     """Load the "city" preset, with a rating window short enough to close during a run."""
     city_policy = policy.load("city")
     city_policy.ratings.window.FromSeconds(SIMULATED_RATING_WINDOW_S)

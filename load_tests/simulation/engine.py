@@ -17,11 +17,7 @@ from dispatcher.market import Market, PositionDelta, Round, queries
 from dispatcher.market.engine.scheduler import Chore, Scheduler, SimulatedPositions
 from dispatcher.market.rounds.decide import solve_with_plugin
 from dispatcher.policy.defaults import without_client_limits
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.courier_service_pb2 import AnswerOfferRequest, ConfirmReservationRequest
+from gig.v1 import pb
 from matching.problem import Problem
 from matching.solve.assignment import Assignment
 from matching.solve.round import solve
@@ -38,7 +34,7 @@ SIMULATED_CHORES = tuple(work for work in Chore if work not in (Chore.CONTACT, C
 # Called with the market time in microseconds.
 Action = Callable[[int], None]
 # Called with the events of one command or round, after the market has applied them.
-EventSink = Callable[[list[events_pb.Event]], None]
+EventSink = Callable[[list[pb.Event]], None]
 
 
 class Priority(IntEnum):
@@ -64,7 +60,7 @@ class Simulation:
     offer immediately. ``sink`` receives every event.
     """
 
-    def __init__(self, market: Market, policy: policy_pb.Policy, start_us: int, sink: EventSink) -> None:
+    def __init__(self, market: Market, policy: pb.Policy, start_us: int, sink: EventSink) -> None:
         self.market = market
         self.policy = policy
         self._sink = sink
@@ -96,11 +92,11 @@ class Simulation:
         """Return the courier positions that differ from the logged positions."""
         raise NotImplementedError
 
-    def drive(self, offer: offer_pb.Offer, now: int) -> None:
+    def drive(self, offer: pb.Offer, now: int) -> None:
         """Schedule the progress of a courier who has just accepted an offer."""
         raise NotImplementedError
 
-    def react(self, events: list[events_pb.Event]) -> None:
+    def react(self, events: list[pb.Event]) -> None:
         """Let people react to the market's background events, such as surge ticks. Does nothing by default."""
 
     def open(self, market_id: str, at_us: int, zones_geojson: str = "") -> None:
@@ -180,7 +176,7 @@ class Simulation:
         """Estimate the fraction of the simulation that is complete after ``done`` actions."""
         return done / (done + len(self._queue))
 
-    def apply(self, events: list[events_pb.Event]) -> None:
+    def apply(self, events: list[pb.Event]) -> None:
         """Apply events to the market and pass them to the sink."""
         for observe in self.observers:
             observe(events)
@@ -193,7 +189,7 @@ class Simulation:
 
     def _step(self, now: int) -> Round | None:
         """Run any background work that is due, and open a matching round if a batch window has just ended."""
-        step_events: list[events_pb.Event] = []
+        step_events: list[pb.Event] = []
         for events in self._scheduler.step(self._positions, now):
             self.apply(events)
             self.react(events)
@@ -249,25 +245,27 @@ class Simulation:
             elif event.offer_made.offer.reservation_offer_id:
                 self.begin_reserved(event.offer_made.offer, now)
 
-    def answer(self, offer: offer_pb.Offer, now: int) -> None:
+    def answer(self, offer: pb.Offer, now: int) -> None:
         """Answer an offer that was just made."""
-        answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT)
-        self.decide(Command(AnswerOfferRequest(courier_id=offer.courier_id, answer=answer)), now)
+        answer = pb.OfferAnswer(offer_id=offer.offer_id, answer=pb.ANSWER_ACCEPT)
+        self.decide(Command(pb.AnswerOfferRequest(courier_id=offer.courier_id, answer=answer)), now)
         self.drive(offer, now)
 
-    def _keep_reservations(self, events: list[events_pb.Event], now: int) -> None:
+    def _keep_reservations(self, events: list[pb.Event], now: int) -> None:
         """Have couriers accept and confirm every reservation that they are offered."""
         for event in events:
             if event.HasField("reservation_offered"):
                 offer = event.reservation_offered.offer
-                answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT)
-                self.decide(Command(AnswerOfferRequest(courier_id=offer.courier_id, answer=answer)), now)
+                answer = pb.OfferAnswer(offer_id=offer.offer_id, answer=pb.ANSWER_ACCEPT)
+                self.decide(Command(pb.AnswerOfferRequest(courier_id=offer.courier_id, answer=answer)), now)
             elif event.HasField("confirmation_requested"):
                 body = event.confirmation_requested
                 with suppress(WrongState):  # The courier's shift has ended.
-                    self.decide(Command(ConfirmReservationRequest(courier_id=body.courier_id, job_id=body.job_id)), now)
+                    self.decide(
+                        Command(pb.ConfirmReservationRequest(courier_id=body.courier_id, job_id=body.job_id)), now
+                    )
 
-    def begin_reserved(self, offer: offer_pb.Offer, now: int) -> None:
+    def begin_reserved(self, offer: pb.Offer, now: int) -> None:
         """Schedule the courier's progress when their reserved job starts."""
         self.drive(offer, now)
 

@@ -11,8 +11,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from dispatcher.core.times import SECOND, duration_us, set_time, timestamp_us
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from load_tests.traces.columns import MAX_PARCELS, MAX_SERVICE_S
 from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import STOPS, build_table_from_rows
@@ -68,19 +67,19 @@ def _find_invalid_rows(
         yield f"a request can have at most {MAX_STOPS}", counts[request_index] > MAX_STOPS
 
 
-def build_stops_table(jobs: Sequence[job_pb.Job]) -> pa.Table:
+def build_stops_table(jobs: Sequence[pb.Job]) -> pa.Table:
     """Build a table of the jobs' client-ordered intermediate stops and their outcomes."""
     rows = []
     for job in jobs:
         load_kind = get_load_kind(job.kind)
         for stop in job.stops:
-            if stop.purpose != job_pb.STOP_PURPOSE_BETWEEN or stop.state == job_pb.STOP_STATE_REMOVED:
+            if stop.purpose != pb.STOP_PURPOSE_BETWEEN or stop.state == pb.STOP_STATE_REMOVED:
                 continue
 
             state = None
             end_us = None
             if stop.HasField("end_time"):
-                state = "failed" if stop.state == job_pb.STOP_STATE_FAILED else "completed"
+                state = "failed" if stop.state == pb.STOP_STATE_FAILED else "completed"
                 end_us = timestamp_us(stop.end_time)
 
             rows.append(
@@ -101,12 +100,12 @@ def build_stops_table(jobs: Sequence[job_pb.Job]) -> pa.Table:
     return build_table_from_rows(STOPS, rows)
 
 
-def get_service_s(stop: job_pb.JobStop) -> float | None:
+def get_service_s(stop: pb.JobStop) -> float | None:
     """Return a stop's ordered service time in seconds, or None if it is not set."""
     return duration_us(stop.service_time) / SECOND if stop.HasField("service_time") else None
 
 
-def build_job_stops(table: pa.Table, kinds: dict[str, types_pb.JobKind.ValueType]) -> dict[str, list[job_pb.Stop]]:
+def build_job_stops(table: pa.Table, kinds: dict[str, pb.JobKind.ValueType]) -> dict[str, list[pb.Stop]]:
     """Return each request's stops as ``Stop`` messages. ``kinds`` maps request IDs to job kinds."""
     stops_by_request = defaultdict(list)
     for name in WINDOW:
@@ -118,7 +117,7 @@ def build_job_stops(table: pa.Table, kinds: dict[str, types_pb.JobKind.ValueType
             continue
 
         load_kind = get_load_kind(kinds[request_id])
-        stop = job_pb.Stop()
+        stop = pb.Stop()
         for name in LOADS:
             if row[name]:
                 setattr(getattr(stop, name), load_kind, row[name])
@@ -135,12 +134,12 @@ def build_job_stops(table: pa.Table, kinds: dict[str, types_pb.JobKind.ValueType
     return dict(stops_by_request)
 
 
-def get_load_kind(kind: types_pb.JobKind.ValueType) -> str:
+def get_load_kind(kind: pb.JobKind.ValueType) -> str:
     """Return the ``Load`` field that applies to this job kind: "persons" or "parcels"."""
-    return "persons" if kind == types_pb.JOB_KIND_RIDE else "parcels"
+    return "persons" if kind == pb.JOB_KIND_RIDE else "parcels"
 
 
-def compute_pickup_load(stops: Sequence[job_pb.Stop], load_kind: str) -> int:
+def compute_pickup_load(stops: Sequence[pb.Stop], load_kind: str) -> int:
     """Return the minimum load at the pickup that covers everything unloaded at the stops.
 
     ``load_kind`` is "persons" or "parcels", as returned by ``get_load_kind``.

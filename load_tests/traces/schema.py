@@ -14,10 +14,10 @@ from typing import Any
 
 import pyarrow as pa
 
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 TIME = pa.timestamp("us", tz="UTC")
-GOODS = {"meal": types_pb.GOODS_MEAL, "express": types_pb.GOODS_EXPRESS, "parcel": types_pb.GOODS_PARCEL}
+GOODS = {"meal": pb.GOODS_MEAL, "express": pb.GOODS_EXPRESS, "parcel": pb.GOODS_PARCEL}
 
 REQUESTS = pa.schema(
     [

@@ -28,7 +28,7 @@ from scipy.spatial import KDTree
 
 from geo.travel.models import StraightLine
 from geo.units import Point
-from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import pb
 from office.addresses.ranking import HOUSE, LOCALITY, PLACE, STREET
 from services.local.roads import get_addresses_path
 from services.routing.street_names import join_words, split_words, to_terms
@@ -77,7 +77,7 @@ class Feature:
         is_address: Whether reverse geocoding may return the feature. False for rivers and railways, for example.
     """
 
-    kind: job_service_pb.AddressKind.ValueType
+    kind: pb.AddressKind.ValueType
     names: Sequence[str]
     points: Sequence[Point]
     house_number: str = ""

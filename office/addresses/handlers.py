@@ -22,9 +22,7 @@ from dispatcher.market import queries
 from dispatcher.market.job_model.stops import to_point
 from geo.units import Point
 from geo.zones.zone_set import Rule, ZoneSet
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from office.addresses.parsing import get_zone_country, has_note, split_note
 from office.addresses.ranking import (
     MAX_LABEL_LENGTH,
@@ -59,7 +57,7 @@ class Addresses:
         self._runtime = runtime
         self._source = source
 
-    async def search(self, call: Call[job_service_pb.SearchAddressesRequest]) -> job_service_pb.SearchAddressesResponse:
+    async def search(self, call: Call[pb.SearchAddressesRequest]) -> pb.SearchAddressesResponse:
         """Return the client's past recipients that match the query, followed by the source's best matches.
 
         Raises:
@@ -90,7 +88,7 @@ class Addresses:
                 addresses.append(recipients.move_to_pin(match).candidate.to_address())
                 add_notes(addresses[-1].details, match.note, note)
 
-        return job_service_pb.SearchAddressesResponse(addresses=addresses[:limit])
+        return pb.SearchAddressesResponse(addresses=addresses[:limit])
 
     async def load_recipients(self, client_id: str) -> Recipients:
         """Load a client's past recipients from their recent jobs. The result is empty if ``client_id`` is empty."""
@@ -101,9 +99,7 @@ class Addresses:
         jobs = await lookups.list_newest_jobs(pool, self._runtime.market_id, client_id, REMEMBERED_JOBS)
         return await asyncio.to_thread(Recipients, jobs)
 
-    async def reverse_geocode(
-        self, request: job_service_pb.ReverseGeocodeRequest
-    ) -> job_service_pb.ReverseGeocodeResponse:
+    async def reverse_geocode(self, request: pb.ReverseGeocodeRequest) -> pb.ReverseGeocodeResponse:
         """Return the address at a position. Raises WrongState without a source, and MarketUnavailable on a timeout."""
         point = to_point(request.position)
         async with self._use_source() as source:
@@ -111,7 +107,7 @@ class Addresses:
 
         if candidate is not None and request.rough:
             candidate = candidate.make_rough(point)
-        return job_service_pb.ReverseGeocodeResponse(address=None if candidate is None else candidate.to_address())
+        return pb.ReverseGeocodeResponse(address=None if candidate is None else candidate.to_address())
 
     async def locate(self, call: Call[Any]) -> None:
         """Replace each address in a request with its position. Raises UnclearAddress, or the errors of ``search``.
@@ -129,16 +125,16 @@ class Addresses:
             if not await self._is_repeated(call):
                 raise
 
-    async def _locate_places(self, request: Any, places: list[tuple[str, types_pb.Place]]) -> None:
+    async def _locate_places(self, request: Any, places: list[tuple[str, pb.Place]]) -> None:
         """Geocode a request's places, given as (field path, place) pairs. Raises the same errors as ``locate``."""
         recipients = await self.load_recipients(getattr(request, "client_id", ""))
-        spec = getattr(request, "spec", job_pb.JobSpec())
+        spec = getattr(request, "spec", pb.JobSpec())
         details_by_path = {"spec.pickup": spec.content.pickup, "spec.dropoff": spec.content.dropoff}
         details_by_path |= {f"spec.stops[{index}].place": stop.details for index, stop in enumerate(spec.stops)}
 
         async with self._use_source(f"{places[0][0]}.address") as source:
             for path, place in places:
-                details = details_by_path.get(path, job_pb.StopDetails())
+                details = details_by_path.get(path, pb.StopDetails())
                 match, choices = await self._find(source, place.address, details, spec.pickup, recipients)
                 if match is None:
                     candidates = [choice.candidate.to_address().place for choice in choices[:DEFAULT_RESULTS]]
@@ -151,9 +147,7 @@ class Addresses:
                 place.CopyFrom(matched_place)
                 place.label = label[:MAX_LABEL_LENGTH]
 
-    async def locate_imported(
-        self, field: str, spec: job_pb.JobSpec, recipients: Recipients
-    ) -> job_service_pb.AddressMatch:
+    async def locate_imported(self, field: str, spec: pb.JobSpec, recipients: Recipients) -> pb.AddressMatch:
         """Geocode an imported row's "pickup" or "dropoff". Raises like ``locate``, with plausible candidates only."""
         place = getattr(spec, field)
         text = place.address
@@ -170,14 +164,14 @@ class Addresses:
             candidate = replace(candidate, house_number="")
 
         label = candidate.to_address().place.label
-        return job_service_pb.AddressMatch(field=field, text=text, found=label, approximate=place.approximate)
+        return pb.AddressMatch(field=field, text=text, found=label, approximate=place.approximate)
 
     async def _find(
         self,
         source: AddressSource,
         address: str,
-        details: job_pb.StopDetails,
-        pickup: types_pb.Place,
+        details: pb.StopDetails,
+        pickup: pb.Place,
         recipients: Recipients,
     ) -> tuple[Match | None, list[Match]]:
         """Return the unambiguous match for an address, if any, along with all matches.
@@ -235,7 +229,7 @@ class Addresses:
             raise MarketUnavailable("GEOCODER_UNAVAILABLE", text) from None
 
 
-def add_notes(details: job_pb.StopDetails, *notes: str) -> None:
+def add_notes(details: pb.StopDetails, *notes: str) -> None:
     """Append address notes, such as a floor number, to the courier's instructions, skipping duplicates."""
     new_notes = [note for note in notes if not has_note(details.instructions, note)]
     if new_notes:

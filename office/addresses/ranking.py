@@ -17,8 +17,7 @@ from typing import Protocol
 
 from geo.travel.models import scalar_great_circle_m
 from geo.units import Point
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from office.addresses.neighbours import House, estimate_house
 from office.addresses.parsing import (
     expand_house_range,
@@ -42,10 +41,10 @@ from services.routing.street_names import (
     to_terms,
 )
 
-HOUSE = job_service_pb.ADDRESS_KIND_HOUSE
-STREET = job_service_pb.ADDRESS_KIND_STREET
-PLACE = job_service_pb.ADDRESS_KIND_PLACE
-LOCALITY = job_service_pb.ADDRESS_KIND_LOCALITY
+HOUSE = pb.ADDRESS_KIND_HOUSE
+STREET = pb.ADDRESS_KIND_STREET
+PLACE = pb.ADDRESS_KIND_PLACE
+LOCALITY = pb.ADDRESS_KIND_LOCALITY
 
 # The cost of each kind of difference between a query and a candidate.
 FILLER_COST = 0.05
@@ -120,7 +119,7 @@ class Candidate:
         houses: A street's mapped houses, if the source provides them.
     """
 
-    kind: job_service_pb.AddressKind.ValueType
+    kind: pb.AddressKind.ValueType
     names: Sequence[str]
     house_number: str
     area: str
@@ -148,15 +147,15 @@ class Candidate:
             return replace(self, kind=STREET, house_number="", area=area, point=point)
         return replace(self, kind=LOCALITY, names=[area.partition(", ")[0]], house_number="", area=area, point=point)
 
-    def to_address(self) -> job_service_pb.Address:
+    def to_address(self) -> pb.Address:
         """Convert the candidate to an Address message."""
         parts = dict.fromkeys([f"{self.names[0]} {self.house_number}".strip(), *self.area.split(", ")])
         label = ", ".join(part for part in parts if part)
         label = "".join(filter(str.isprintable, label))
 
-        position = types_pb.Position(latitude=self.point[0], longitude=self.point[1])
-        return job_service_pb.Address(
-            place=types_pb.Place(position=position, label=label[:MAX_LABEL_LENGTH], approximate=self.lacks_house),
+        position = pb.Position(latitude=self.point[0], longitude=self.point[1])
+        return pb.Address(
+            place=pb.Place(position=position, label=label[:MAX_LABEL_LENGTH], approximate=self.lacks_house),
             kind=self.kind,
             name=self.names[0],
             house_number=self.house_number,

@@ -12,8 +12,7 @@ from dataclasses import replace
 
 from dispatcher.market.job_model.stops import to_point
 from geo.travel.models import scalar_great_circle_m
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import pb
 from office.addresses.parsing import split_note
 from office.addresses.ranking import (
     HOUSE,
@@ -33,23 +32,23 @@ class Recipients:
     Cancelled jobs and failed stops are excluded, because their addresses may be wrong.
     """
 
-    def __init__(self, jobs: Iterable[job_pb.Job]) -> None:
-        self._stops: dict[tuple[bytes, str], job_pb.JobStop] = {}
+    def __init__(self, jobs: Iterable[pb.Job]) -> None:
+        self._stops: dict[tuple[bytes, str], pb.JobStop] = {}
         for job in jobs:
-            if job.state == job_pb.JOB_STATE_CANCELLED:
+            if job.state == pb.JOB_STATE_CANCELLED:
                 continue
             for stop in job.stops:
-                if stop.place.label and stop.state != job_pb.STOP_STATE_FAILED:
+                if stop.place.label and stop.state != pb.STOP_STATE_FAILED:
                     key = (stop.place.SerializeToString(), stop.details.contact_name)
                     self._stops.setdefault(key, stop)
 
-    def search(self, text: str) -> list[job_service_pb.Address]:
+    def search(self, text: str) -> list[pb.Address]:
         """Return the recipients whose name and address match every query word, by prefix (numbers match exactly)."""
         typed_words = to_terms(text)
         if not typed_words:
             return []
 
-        addresses: dict[tuple[str, str], job_service_pb.Address] = {}
+        addresses: dict[tuple[str, str], pb.Address] = {}
         for stop in sorted(self._stops.values(), key=lambda stop: stop.place.approximate):
             name = stop.details.contact_name
             if not name:
@@ -58,9 +57,7 @@ class Recipients:
             place = stop.place
             terms = to_terms(f"{name} {place.label}")
             if all(_matches_any_term(word, terms) for word in typed_words):
-                address = job_service_pb.Address(
-                    place=place, kind=PLACE, name=name, area=place.label, details=stop.details
-                )
+                address = pb.Address(place=place, kind=PLACE, name=name, area=place.label, details=stop.details)
                 addresses.setdefault((name, place.label), address)
 
         return list(addresses.values())
@@ -110,7 +107,7 @@ class Recipients:
                 matches.append(Match(candidate=candidate, cost=0.0, fits=True))
         return matches
 
-    def find_stops_at(self, candidate: Candidate) -> list[job_pb.JobStop]:
+    def find_stops_at(self, candidate: Candidate) -> list[pb.JobStop]:
         """Return the stops that are near a house or place and whose labels match it, in any spelling."""
         target = replace(candidate, kind=HOUSE) if candidate.house_number else candidate
         if target.kind not in (HOUSE, PLACE):

@@ -19,9 +19,7 @@ from dispatcher.core import money
 from dispatcher.core.formatting import pluralise
 from dispatcher.core.messages import value_name
 from dispatcher.ledger.accounts import NETS_AGAINST
-from gig.v1 import months_pb2 as months_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.operations_service_pb2 import ReverseEntryRequest
+from gig.v1 import pb
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import USAGE, fail
@@ -63,11 +61,11 @@ Month = Annotated[
 ]
 Person = Annotated[str, typer.Option(help="Client or courier ID.", show_default="everybody")]
 _TITLES = {
-    types_pb.ACCOUNT_CLIENT: "fares that clients owe",
-    types_pb.ACCOUNT_COURIER: "pay that couriers are owed",
-    types_pb.ACCOUNT_REVIEWER: "pay that reviewers are owed",
-    types_pb.ACCOUNT_COURIER_CASH: "cash that couriers hold",
-    types_pb.ACCOUNT_CLIENT_CASH: "cash that you hold for clients",
+    pb.ACCOUNT_CLIENT: "fares that clients owe",
+    pb.ACCOUNT_COURIER: "pay that couriers are owed",
+    pb.ACCOUNT_REVIEWER: "pay that reviewers are owed",
+    pb.ACCOUNT_COURIER_CASH: "cash that couriers hold",
+    pb.ACCOUNT_CLIENT_CASH: "cash that you hold for clients",
 }
 
 
@@ -167,7 +165,7 @@ def settle(
     if net:
         periods = _find_periods_to_net(periods, account)
     elif account:
-        periods = [period for period in periods if value_name(types_pb.Account, period.account) == account]
+        periods = [period for period in periods if value_name(pb.Account, period.account) == account]
     if not periods:
         typer.echo(f"Nothing {'can be netted' if net else 'is open'} in {response.month}.")
         return
@@ -201,7 +199,7 @@ def settle(
     typer.echo(f"Marked {description} of {response.month} as {outcome}.")
 
 
-def _find_periods_to_net(periods: Sequence[months_pb.Period], account: str | None) -> list[months_pb.Period]:
+def _find_periods_to_net(periods: Sequence[pb.Period], account: str | None) -> list[pb.Period]:
     """Pair each cash period with the pay or fares period that offsets it, and return the smaller of each pair.
 
     Args:
@@ -212,13 +210,13 @@ def _find_periods_to_net(periods: Sequence[months_pb.Period], account: str | Non
 
     smaller_periods = []
     for cash in periods:
-        if cash.account not in (types_pb.ACCOUNT_COURIER_CASH, types_pb.ACCOUNT_CLIENT_CASH):
+        if cash.account not in (pb.ACCOUNT_COURIER_CASH, pb.ACCOUNT_CLIENT_CASH):
             continue
         other = by_account.get((cash.person_id, NETS_AGAINST[cash.account]))
         if other is None or cash.amounts.open * other.amounts.open <= 0:
             continue
 
-        account_names = [value_name(types_pb.Account, period.account) for period in (cash, other)]
+        account_names = [value_name(pb.Account, period.account) for period in (cash, other)]
         if account is None or account in account_names:
             smaller_periods.append(min(cash, other, key=lambda period: abs(period.amounts.open)))
     return smaller_periods
@@ -237,11 +235,11 @@ def reverse(
 ) -> None:
     """Reverse an incorrect payment, write-off or netting entry. The amount becomes outstanding again."""
     with server.client() as client:
-        client.call(ReverseEntryRequest(person_id=person, sequence=entry, reason=reason))
+        client.call(pb.ReverseEntryRequest(person_id=person, sequence=entry, reason=reason))
     typer.echo(f"Reversed entry {entry}.")
 
 
-def _print_wages(month: months_pb.GetMonthResponse) -> None:
+def _print_wages(month: pb.GetMonthResponse) -> None:
     title = f"{month.month}: wages, for payroll"
     number_columns = (Column(header, justify="right") for header in ("hours", "gross wages", "shifts to check"))
     table = Table("id", "name", *number_columns, title=title, title_justify="left", box=None)
@@ -254,14 +252,14 @@ def _print_wages(month: months_pb.GetMonthResponse) -> None:
 
 
 def _print_periods(
-    month: months_pb.GetMonthResponse,
-    account: types_pb.Account.ValueType,
-    periods: Sequence[months_pb.Period],
+    month: pb.GetMonthResponse,
+    account: pb.Account.ValueType,
+    periods: Sequence[pb.Period],
     zone: tzinfo,
 ) -> None:
     """Print a table of the periods that belong to ``account``."""
     periods = [period for period in periods if period.account == account]
-    is_client = account == types_pb.ACCOUNT_CLIENT
+    is_client = account == pb.ACCOUNT_CLIENT
     # Show the "paid at once" column only if it is non-zero for some period.
     has_paid_at_once = any(period.amounts.paid_at_once for period in periods)
 

@@ -22,11 +22,7 @@ from dispatcher.log import timesheets
 from dispatcher.log.account_entries import Detail, fetch_sums, find_reversible_entry, to_month_amounts
 from dispatcher.market import queries
 from dispatcher.market.job_model.loads import compute_max_load, to_amounts
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import months_pb2 as months_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import COURIER_STATE_OFFLINE
-from gig.v1.operations_service_pb2 import ReverseEntryRequest, ReverseEntryResponse
+from gig.v1 import pb
 from matching.loads import LOAD_FIELDS
 from services.calls.call import Call
 from services.worker.host.idempotency import build_request_key
@@ -35,10 +31,10 @@ from services.worker.methods.page_tokens import DEFAULT_PAGE_SIZE, decode_cursor
 
 # --- Read
 
-MonthRequest = months_pb.GetMonthRequest | months_pb.ListMonthLinesRequest | months_pb.ExportMonthRequest
+MonthRequest = pb.GetMonthRequest | pb.ListMonthLinesRequest | pb.ExportMonthRequest
 
 
-async def get_month(runtime: MarketRuntime, request: months_pb.GetMonthRequest) -> months_pb.GetMonthResponse:
+async def get_month(runtime: MarketRuntime, request: pb.GetMonthRequest) -> pb.GetMonthResponse:
     """Return a page of a month's periods. The first page also includes the totals and wages."""
     month = _parse_month(runtime, request.month)
     now_us = runtime.clock.now()
@@ -50,55 +46,48 @@ async def get_month(runtime: MarketRuntime, request: months_pb.GetMonthRequest) 
         totals, _ = await _fetch_page(runtime, month, request, Detail.ACCOUNTS)
         shifts_by_person = await _fetch_timesheets(runtime, month, request.person_id)
 
-    return months_pb.GetMonthResponse(
+    return pb.GetMonthResponse(
         month=month.name,
         currency_code=queries.policy(runtime.market).currency_code,
         running=now_us < month.end_us,
         periods=[_to_period(runtime, row) for row in rows],
         totals=[
-            months_pb.MonthTotal(account=row["account"], amounts=to_month_amounts(row), jobs=row["jobs"])
-            for row in totals
+            pb.MonthTotal(account=row["account"], amounts=to_month_amounts(row), jobs=row["jobs"]) for row in totals
         ],
         wages=[_sum_wages(runtime, person_id, shifts) for person_id, shifts in shifts_by_person.items()],
         next_page_token=next_token,
     )
 
 
-async def list_lines(
-    runtime: MarketRuntime, request: months_pb.ListMonthLinesRequest
-) -> months_pb.ListMonthLinesResponse:
+async def list_lines(runtime: MarketRuntime, request: pb.ListMonthLinesRequest) -> pb.ListMonthLinesResponse:
     """Return a page of a month's line items."""
     rows, next_token = await _fetch_page(
         runtime, _parse_month(runtime, request.month), request, Detail.LINES, request.page_size
     )
-    return months_pb.ListMonthLinesResponse(
+    return pb.ListMonthLinesResponse(
         currency_code=queries.policy(runtime.market).currency_code,
         lines=[_to_line(runtime, row) for row in rows],
         next_page_token=next_token,
     )
 
 
-async def get_timesheet(
-    runtime: MarketRuntime, request: months_pb.GetTimesheetRequest
-) -> months_pb.GetTimesheetResponse:
+async def get_timesheet(runtime: MarketRuntime, request: pb.GetTimesheetRequest) -> pb.GetTimesheetResponse:
     """Return a courier's shifts for a month."""
     month = _parse_month(runtime, request.month)
     currency = queries.policy(runtime.market).currency_code
     shifts_by_person = await _fetch_timesheets(runtime, month, request.courier_id)
 
     rows = shifts_by_person.get(request.courier_id, [])
-    gross = types_pb.Money(minor_units=sum(row.shift.gross_minor_units for row in rows), currency_code=currency)
-    return months_pb.GetTimesheetResponse(month=month.name, rows=rows, gross=gross)
+    gross = pb.Money(minor_units=sum(row.shift.gross_minor_units for row in rows), currency_code=currency)
+    return pb.GetTimesheetResponse(month=month.name, rows=rows, gross=gross)
 
 
-async def _fetch_timesheets(
-    runtime: MarketRuntime, month: Month, person_id: str
-) -> dict[str, list[months_pb.TimesheetRow]]:
+async def _fetch_timesheets(runtime: MarketRuntime, month: Month, person_id: str) -> dict[str, list[pb.TimesheetRow]]:
     return await timesheets.fetch_month(await runtime.wait_for_projections(), runtime.market_id, month, person_id)
 
 
-def _sum_wages(runtime: MarketRuntime, person_id: str, rows: Sequence[months_pb.TimesheetRow]) -> months_pb.Wages:
-    return months_pb.Wages(
+def _sum_wages(runtime: MarketRuntime, person_id: str, rows: Sequence[pb.TimesheetRow]) -> pb.Wages:
+    return pb.Wages(
         person_id=person_id,
         display_name=queries.profile(runtime.market, person_id).display_name,
         worked=Duration(seconds=sum(row.shift.worked.seconds for row in rows)),
@@ -129,8 +118,8 @@ async def _fetch_page(
     return rows[:size], encode_token(detail.name, last_row["account"], last_row["place"])
 
 
-def _to_period(runtime: MarketRuntime, row: asyncpg.Record) -> months_pb.Period:
-    return months_pb.Period(
+def _to_period(runtime: MarketRuntime, row: asyncpg.Record) -> pb.Period:
+    return pb.Period(
         person_id=row["person_id"],
         display_name=queries.profile(runtime.market, row["person_id"]).display_name,
         account=row["account"],
@@ -143,14 +132,14 @@ def _to_period(runtime: MarketRuntime, row: asyncpg.Record) -> months_pb.Period:
     )
 
 
-def _to_line(runtime: MarketRuntime, row: asyncpg.Record) -> months_pb.MonthLine:
-    job = job_pb.Job.FromString(row["job"] or b"")
+def _to_line(runtime: MarketRuntime, row: asyncpg.Record) -> pb.MonthLine:
+    job = pb.Job.FromString(row["job"] or b"")
     # Couriers may only see the client's reference while they are working on the job.
-    is_client = row["account"] in (types_pb.ACCOUNT_CLIENT, types_pb.ACCOUNT_CLIENT_CASH)
+    is_client = row["account"] in (pb.ACCOUNT_CLIENT, pb.ACCOUNT_CLIENT_CASH)
     job_reference = job.reference if is_client else ""
     is_entry = row["payments"] or row["write_offs"] or row["netted"]
 
-    return months_pb.MonthLine(
+    return pb.MonthLine(
         person_id=row["person_id"],
         display_name=queries.profile(runtime.market, row["person_id"]).display_name,
         account=row["account"],
@@ -176,7 +165,7 @@ _SHIFT_COLUMNS = ("start", "end", "break_hours")
 _FORMULA_PREFIXES = ("=", "+", "-", "@")
 
 
-async def export(runtime: MarketRuntime, call: Call[months_pb.ExportMonthRequest]) -> months_pb.ExportMonthResponse:
+async def export(runtime: MarketRuntime, call: Call[pb.ExportMonthRequest]) -> pb.ExportMonthResponse:
     """Return a page of a month's CSV export. The wage rows come at the end of the last page."""
     request = call.request
     month = _parse_month(runtime, call.request.month)
@@ -189,7 +178,7 @@ async def export(runtime: MarketRuntime, call: Call[months_pb.ExportMonthRequest
     call.report(*(row["person_id"] for row in rows), *shifts_by_person)
 
     # The detailed export has one wage row per shift, and the summary has one per person.
-    wages: list[tuple[months_pb.Shift, months_pb.Wages]] = []
+    wages: list[tuple[pb.Shift, pb.Wages]] = []
     for person_id, shifts in shifts_by_person.items():
         if request.by_job:
             wages += [(row.shift, _sum_wages(runtime, person_id, [row])) for row in shifts]
@@ -201,13 +190,13 @@ async def export(runtime: MarketRuntime, call: Call[months_pb.ExportMonthRequest
     currency = queries.policy(runtime.market).currency_code
     zone = queries.time_zone(runtime.market)
     text = await asyncio.to_thread(_format_csv, request, records, wages, month=month.name, currency=currency, zone=zone)
-    return months_pb.ExportMonthResponse(csv=text, next_page_token=next_token)
+    return pb.ExportMonthResponse(csv=text, next_page_token=next_token)
 
 
 def _format_csv(
-    request: months_pb.ExportMonthRequest,
-    records: Sequence[months_pb.Period | months_pb.MonthLine],
-    wages: Sequence[tuple[months_pb.Shift, months_pb.Wages]],
+    request: pb.ExportMonthRequest,
+    records: Sequence[pb.Period | pb.MonthLine],
+    wages: Sequence[tuple[pb.Shift, pb.Wages]],
     month: str,
     currency: str,
     zone: tzinfo,
@@ -253,14 +242,14 @@ def _format_csv(
     no_shift = [""] * len(shift_columns)
     for record in records:
         person = (
-            value_name(types_pb.Account, record.account),
+            value_name(pb.Account, record.account),
             _escape_cell(record.person_id),
             _escape_cell(record.display_name),
         )
         details = _format_details(record, zone)
         amounts = [format_amount(getattr(record.amounts, name)) for name in AMOUNTS]
         trip: Sequence[object] = no_trip
-        if isinstance(record, months_pb.MonthLine) and record.HasField("load"):
+        if isinstance(record, pb.MonthLine) and record.HasField("load"):
             trip = [*to_amounts(record.load), record.distance_metres]
         settlement = record.settle_sequence or ""
         writer.writerow((month, *person, *details, settlement, currency, *amounts, *no_wages, *trip, *no_shift))
@@ -283,9 +272,9 @@ def _format_csv(
     return file.getvalue()
 
 
-def _format_details(record: months_pb.Period | months_pb.MonthLine, zone: tzinfo) -> list[object]:
+def _format_details(record: pb.Period | pb.MonthLine, zone: tzinfo) -> list[object]:
     """Return a row's detail cells, which differ between line items and periods."""
-    if isinstance(record, months_pb.MonthLine):
+    if isinstance(record, pb.MonthLine):
         day = record.time.ToDatetime(zone).date()
         return [
             day,
@@ -320,7 +309,7 @@ def _escape_cell(value: str) -> str:
 # --- Settle
 
 
-async def settle(runtime: MarketRuntime, call: Call[months_pb.SettleMonthRequest]) -> months_pb.SettleMonthResponse:
+async def settle(runtime: MarketRuntime, call: Call[pb.SettleMonthRequest]) -> pb.SettleMonthResponse:
     """Settle periods as they were shown to the operator. Amounts recorded during the request go to the next period."""
     request = call.request
     month = _parse_month(runtime, call.request.month)
@@ -338,10 +327,10 @@ async def settle(runtime: MarketRuntime, call: Call[months_pb.SettleMonthRequest
 
         settlement = commands.SettleMonth(operator_id=request.operator_id, asked=request, open_periods=open_periods)
         command = Command(settlement, request_key=build_request_key(call))
-        return await runtime.submit(command, lambda _market: months_pb.SettleMonthResponse())
+        return await runtime.submit(command, lambda _market: pb.SettleMonthResponse())
 
 
-async def reverse(runtime: MarketRuntime, call: Call[ReverseEntryRequest]) -> ReverseEntryResponse:
+async def reverse(runtime: MarketRuntime, call: Call[pb.ReverseEntryRequest]) -> pb.ReverseEntryResponse:
     """Reverse a ledger entry, unless the projections show that it has already been reversed."""
     request = call.request
     call.report(request.person_id)
@@ -349,13 +338,11 @@ async def reverse(runtime: MarketRuntime, call: Call[ReverseEntryRequest]) -> Re
         entry = await find_reversible_entry(pool, runtime.market_id, request.person_id, request.sequence)
         reversal = commands.ReverseEntry(operator_id=request.operator_id, asked=request, entry=entry)
         return await runtime.submit(
-            Command(reversal, request_key=build_request_key(call)), lambda _market: ReverseEntryResponse()
+            Command(reversal, request_key=build_request_key(call)), lambda _market: pb.ReverseEntryResponse()
         )
 
 
-async def correct_shift(
-    runtime: MarketRuntime, call: Call[months_pb.CorrectShiftRequest]
-) -> months_pb.CorrectShiftResponse:
+async def correct_shift(runtime: MarketRuntime, call: Call[pb.CorrectShiftRequest]) -> pb.CorrectShiftResponse:
     """Correct or add a shift. The market validates it against the courier's recorded shifts."""
     request = call.request
     request_key = build_request_key(call)
@@ -364,7 +351,7 @@ async def correct_shift(
     # Determine the time up to which the recorded shifts are complete. This must precede the query, which may miss a
     # shift that ends during this request.
     courier = queries.couriers(runtime.market).get(request.courier_id)
-    if courier and courier.state != COURIER_STATE_OFFLINE:
+    if courier and courier.state != pb.COURIER_STATE_OFFLINE:
         until_us = timestamp_us(courier.online_time)
     else:
         until_us = runtime.clock.now()
@@ -376,7 +363,7 @@ async def correct_shift(
         )
         return await runtime.submit(
             Command(correction, request_key=request_key),
-            lambda market: months_pb.CorrectShiftResponse(decision_id=market.find_subject(request_key)),
+            lambda market: pb.CorrectShiftResponse(decision_id=market.find_subject(request_key)),
         )
 
 

@@ -17,9 +17,7 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import FIRST, get_route
 from geo.travel.models import great_circle_m
 from geo.units import Ints, from_e7_array
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import operations_lists_pb2 as lists_pb
+from gig.v1 import pb
 from office.desk.job_list import list_ended_jobs
 from services.calls.call import Call
 from services.runtime.steps import Steps
@@ -31,11 +29,11 @@ from services.worker.streams.watches import CourierViews
 # --- The board
 
 # The job states in each group. Late jobs go in a separate group regardless of state.
-STATES: Mapping[lists_pb.JobGroupKind.ValueType, frozenset[int]] = {
-    lists_pb.JOB_GROUP_KIND_WAITING: frozenset({lifecycle.QUEUED}),
-    lists_pb.JOB_GROUP_KIND_OFFERED: frozenset({lifecycle.OFFERED}),
-    lists_pb.JOB_GROUP_KIND_EN_ROUTE: lifecycle.HELD,
-    lists_pb.JOB_GROUP_KIND_SCHEDULED: frozenset({lifecycle.SCHEDULED}),
+STATES: Mapping[pb.JobGroupKind.ValueType, frozenset[int]] = {
+    pb.JOB_GROUP_KIND_WAITING: frozenset({lifecycle.QUEUED}),
+    pb.JOB_GROUP_KIND_OFFERED: frozenset({lifecycle.OFFERED}),
+    pb.JOB_GROUP_KIND_EN_ROUTE: lifecycle.HELD,
+    pb.JOB_GROUP_KIND_SCHEDULED: frozenset({lifecycle.SCHEDULED}),
 }
 # Minimum interval between board refreshes, in wall-clock seconds.
 EVERY_S = 1.0
@@ -62,7 +60,7 @@ class Board:
         self._couriers = couriers
         self._size = size
 
-    async def watch(self) -> AsyncGenerator[lists_pb.WatchBoardResponse, None]:
+    async def watch(self) -> AsyncGenerator[pb.WatchBoardResponse, None]:
         """Yield the current board, then again whenever it changes. Raises MarketUnavailable when the market stops."""
         last_content = None
         while self._runtime.accepting:
@@ -76,7 +74,7 @@ class Board:
 
         raise MarketUnavailable("NOT_ACCEPTING", "the market is starting or stopping: watch the board again")
 
-    async def read(self, steps: Steps) -> lists_pb.WatchBoardResponse:
+    async def read(self, steps: Steps) -> pb.WatchBoardResponse:
         """Build the board and return it once everything on it is durable."""
         ended = await self._fetch_done_today()
         await self._live.rows()
@@ -85,20 +83,18 @@ class Board:
         await steps.pause()
         return board
 
-    async def _fetch_done_today(self) -> list[job_pb.Job]:
+    async def _fetch_done_today(self) -> list[pb.Job]:
         runtime = self._runtime
-        jobs, _ = await list_ended_jobs(runtime, lists_pb.JobFilter(), None, FROM_THE_END, self._size)
+        jobs, _ = await list_ended_jobs(runtime, pb.JobFilter(), None, FROM_THE_END, self._size)
         today_us, _ = find_period_around(runtime.clock.now(), DAY_US, queries.time_zone(runtime.market))
         todays_jobs = [job for job in jobs if timestamp_us(job.end_time) >= today_us]
         return sorted(todays_jobs, key=lambda job: -timestamp_us(job.end_time))
 
-    def _build(self, market: Market, ended: list[job_pb.Job]) -> lists_pb.WatchBoardResponse:
+    def _build(self, market: Market, ended: list[pb.Job]) -> pb.WatchBoardResponse:
         self._live.refresh()
         rows = self._live.known_rows()
         online = queries.couriers_in_shift(market)
-        board = lists_pb.WatchBoardResponse(
-            couriers_online=online.size, tours=queries.planned_tours(market, self._size)
-        )
+        board = pb.WatchBoardResponse(couriers_online=online.size, tours=queries.planned_tours(market, self._size))
 
         now_us = self._runtime.clock.now()
         late_rows = self._live.find_rows(self._live.find_late_pickups(now_us))
@@ -115,7 +111,7 @@ class Board:
         jobs = {job_id: job for job_id in board_job_ids if (job := queries.jobs(market).get(job_id))}
 
         ended = [job for job in ended if job.job_id not in jobs]  # an operator can revive an expired job
-        board.groups.add(kind=lists_pb.JOB_GROUP_KIND_DONE, job_ids=[job.job_id for job in ended], count=len(ended))
+        board.groups.add(kind=pb.JOB_GROUP_KIND_DONE, job_ids=[job.job_id for job in ended], count=len(ended))
         board.jobs.extend(map(_summarise_job, (*jobs.values(), *ended)))
         self._couriers.add_to(board.jobs, with_position=False, as_planned=True)
 
@@ -125,13 +121,13 @@ class Board:
             board.profiles.add(person_id=person_id, display_name=queries.profile(market, person_id).display_name)
         return board
 
-    def _summarise_courier(self, courier_id: str) -> lists_pb.ListedCourier:
+    def _summarise_courier(self, courier_id: str) -> pb.ListedCourier:
         record = queries.courier(self._runtime.market, courier_id)
         live = self._runtime.positions.get_live_position(courier_id)
-        courier = courier_pb.Courier(
+        courier = pb.Courier(
             courier_id=courier_id,
             state=record.state,
-            profile=courier_pb.CourierProfile(vehicle_type=record.profile.vehicle_type),
+            profile=pb.CourierProfile(vehicle_type=record.profile.vehicle_type),
             job_ids=record.job_ids,
             plan=record.plan,
             closing=record.closing,
@@ -141,32 +137,32 @@ class Board:
         # Omit the position's age. Otherwise the board would always differ from the previous one and be resent.
         position = None
         if live is not None:
-            position = courier_pb.LivePosition(
+            position = pb.LivePosition(
                 position=live.position, time=live.time, stale=live.stale, unreachable=live.unreachable
             )
 
-        return lists_pb.ListedCourier(
+        return pb.ListedCourier(
             courier=courier, live_position=position, connected=self._sessions.is_connected(courier_id)
         )
 
 
 def group_jobs(
     rows: Ints, now_us: int, late_pickups: Sequence[int]
-) -> Iterator[tuple[lists_pb.JobGroupKind.ValueType, Ints]]:
+) -> Iterator[tuple[pb.JobGroupKind.ValueType, Ints]]:
     """Yield each group of active jobs with its row indices, sorted most urgent first. ``late_pickups`` are rows."""
     order = np.lexsort((rows[:, Column.TIE], rows[:, Column.PLACED_US], rows[:, Column.DUE_US]))
     states = rows[order, Column.STATE]
     is_late = (rows[order, Column.PROMISE_US] < now_us) | np.isin(order, late_pickups)
     is_late &= states > 0  # unused rows have state 0
 
-    yield lists_pb.JOB_GROUP_KIND_LATE, order[is_late]
+    yield pb.JOB_GROUP_KIND_LATE, order[is_late]
     for kind, group_states in STATES.items():
         yield kind, order[np.isin(states, list(group_states)) & ~is_late]
 
 
-def _summarise_job(job: job_pb.Job) -> job_pb.Job:
+def _summarise_job(job: pb.Job) -> pb.Job:
     """Return a copy of the job with only the fields needed for lists and maps."""
-    summary = job_pb.Job(**_pick_fields(job, _JOB_FIELDS))
+    summary = pb.Job(**_pick_fields(job, _JOB_FIELDS))
     for stop in get_route(job):
         stop_summary = summary.stops.add(**_pick_fields(stop, _STOP_FIELDS))
         if stop.details.contact_name:
@@ -174,7 +170,7 @@ def _summarise_job(job: job_pb.Job) -> job_pb.Job:
     return summary
 
 
-def _pick_fields(message: job_pb.Job | job_pb.JobStop, names: frozenset[str]) -> dict[str, Any]:
+def _pick_fields(message: pb.Job | pb.JobStop, names: frozenset[str]) -> dict[str, Any]:
     return {field.name: value for field, value in message.ListFields() if field.name in names}
 
 
@@ -184,13 +180,11 @@ def _pick_fields(message: job_pb.Job | job_pb.JobStop, names: frozenset[str]) ->
 MAX_CANDIDATES = 12
 
 
-async def list_candidates(
-    runtime: MarketRuntime, call: Call[lists_pb.ListCandidatesRequest]
-) -> lists_pb.ListCandidatesResponse:
+async def list_candidates(runtime: MarketRuntime, call: Call[pb.ListCandidatesRequest]) -> pb.ListCandidatesResponse:
     """Return the suitable couriers nearest to a job's pickup, best first. Raises NotFound or WrongState."""
     job_id = call.request.job_id
     steps = Steps()
-    candidates = list[lists_pb.Candidate]()
+    candidates = list[pb.Candidate]()
     job = await runtime.read(lambda market: queries.job(market, job_id))
     call.report(job.client_id, job.courier_id)  # the candidates' travel times depend on these people's locations
 
@@ -210,10 +204,10 @@ async def list_candidates(
             duration_us(candidate.added_duration) if can_pool else timestamp_us(candidate.dropoff_time),
         )
     )
-    return lists_pb.ListCandidatesResponse(candidates=candidates)
+    return pb.ListCandidatesResponse(candidates=candidates)
 
 
-def _find_nearest_couriers(runtime: MarketRuntime, job: job_pb.Job) -> list[str]:
+def _find_nearest_couriers(runtime: MarketRuntime, job: pb.Job) -> list[str]:
     """Return the suitable couriers nearest to the pickup by straight-line distance, excluding the assigned courier."""
     on_break = queries.courier_numbers(runtime.market, queries.couriers_on_break(runtime.market))
     online = np.setdiff1d(queries.suitable_couriers(runtime.market, job.job_id, runtime.clock.now()), on_break)

@@ -11,9 +11,7 @@ from dispatcher.explain.timeline.subjects import build_search_condition, normali
 from dispatcher.log import lookups
 from dispatcher.market import Market, queries
 from geo.units import Ints, from_e7_array
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import operations_lists_pb2 as lists_pb
-from gig.v1 import people_service_pb2 as people_pb
+from gig.v1 import pb
 from office.desk.job_list import check_zone, search_ids
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.methods.page_tokens import DEFAULT_PAGE_SIZE, decode_cursor, decode_number, encode_token
@@ -21,14 +19,14 @@ from services.worker.streams.sessions import Sessions
 
 # --- Filter
 
-OFFLINE = courier_pb.COURIER_STATE_OFFLINE
-ALL_STATES = frozenset(courier_pb.CourierState.values()) - {courier_pb.COURIER_STATE_UNSPECIFIED}
+OFFLINE = pb.COURIER_STATE_OFFLINE
+ALL_STATES = frozenset(pb.CourierState.values()) - {pb.COURIER_STATE_UNSPECIFIED}
 
 
 class CourierFilter:
     """Applies all of a filter's conditions except the search text. Raises InvalidField for an unknown zone."""
 
-    def __init__(self, runtime: MarketRuntime, conditions: lists_pb.CourierFilter) -> None:
+    def __init__(self, runtime: MarketRuntime, conditions: pb.CourierFilter) -> None:
         self._runtime = runtime
         self._conditions = conditions
         check_zone(queries.zones(runtime.market), conditions.zone)
@@ -51,11 +49,11 @@ class CourierFilter:
         return numbers
 
 
-def search_profiles(market: Market, text: str) -> list[people_pb.Profile]:
+def search_profiles(market: Market, text: str) -> list[pb.Profile]:
     """Return the profiles whose ID, name or phone number contains each of the search words."""
     words = normalise_text(text).split()
 
-    def has_words(profile: people_pb.Profile) -> bool:
+    def has_words(profile: pb.Profile) -> bool:
         digits = "".join(filter(str.isdigit, profile.phone))
         search_text = normalise_text(f"{profile.person_id} {profile.display_name} {digits}")
         return all(word in search_text or word in profile.phone for word in words)
@@ -76,8 +74,8 @@ SECTIONS = {ONLINE: 2, OTHERS: 2, NEW: 1}
 
 
 async def list_couriers(
-    runtime: MarketRuntime, sessions: Sessions, request: lists_pb.ListCouriersRequest
-) -> lists_pb.ListCouriersResponse:
+    runtime: MarketRuntime, sessions: Sessions, request: pb.ListCouriersRequest
+) -> pb.ListCouriersResponse:
     """Return a page of couriers. Raises InvalidField for an unknown zone or page token."""
     courier_filter = CourierFilter(runtime, request.filter)
     size = request.page_size or DEFAULT_PAGE_SIZE
@@ -92,7 +90,7 @@ async def list_couriers(
         matching_ids += [profile.person_id for profile in search_profiles(runtime.market, text)]
     numbers_by_id = _filter_by_text(dict(queries.numbers_by_id(runtime.market)), text, matching_ids)
 
-    response = lists_pb.ListCouriersResponse()
+    response = pb.ListCouriersResponse()
     if section == ONLINE:
         numbers = _select_numbers(runtime, numbers_by_id, online=True)
         await _add_section(runtime, sessions, response, courier_filter, ONLINE, numbers, after=after, size=size)
@@ -130,7 +128,7 @@ def _select_numbers(runtime: MarketRuntime, numbers_by_id: Mapping[str, int], *,
 async def _add_section(
     runtime: MarketRuntime,
     sessions: Sessions,
-    response: lists_pb.ListCouriersResponse,
+    response: pb.ListCouriersResponse,
     courier_filter: CourierFilter,
     section: str,
     numbers: Ints,
@@ -163,35 +161,31 @@ async def _add_section(
             await asyncio.sleep(0)
 
 
-def _add_new(
-    response: lists_pb.ListCouriersResponse, indices: Mapping[str, int], after: tuple[int, ...], size: int
-) -> None:
+def _add_new(response: pb.ListCouriersResponse, indices: Mapping[str, int], after: tuple[int, ...], size: int) -> None:
     """Append the new couriers after the index in ``after``, and set the next page token if more remain."""
     last = after[0] if after else -1
     for index, courier_id in sorted((index, name) for name, index in indices.items() if index > last):
         if len(response.couriers) == size:
             response.next_page_token = encode_token(NEW, last)
             return
-        response.couriers.add(courier=courier_pb.Courier(courier_id=courier_id, state=OFFLINE))
+        response.couriers.add(courier=pb.Courier(courier_id=courier_id, state=OFFLINE))
         last = index
 
 
-def _to_listed_courier(runtime: MarketRuntime, sessions: Sessions, courier_id: str) -> lists_pb.ListedCourier:
-    return lists_pb.ListedCourier(
+def _to_listed_courier(runtime: MarketRuntime, sessions: Sessions, courier_id: str) -> pb.ListedCourier:
+    return pb.ListedCourier(
         courier=runtime.positions.courier_view(courier_id),
         live_position=runtime.positions.get_live_position(courier_id),
         connected=sessions.is_connected(courier_id),
     )
 
 
-async def list_profiles(
-    runtime: MarketRuntime, request: people_pb.ListProfilesRequest
-) -> people_pb.ListProfilesResponse:
+async def list_profiles(runtime: MarketRuntime, request: pb.ListProfilesRequest) -> pb.ListProfilesResponse:
     """Return a page of the matching client and courier profiles, sorted by name."""
     start = decode_number(request.page_token, default=0)
     end = start + (request.page_size or DEFAULT_PAGE_SIZE)
 
-    def view(market: Market) -> people_pb.ListProfilesResponse:
+    def view(market: Market) -> pb.ListProfilesResponse:
         profiles = search_profiles(market, request.text)
         if request.role:
             profiles = [profile for profile in profiles if request.role in profile.roles]
@@ -200,6 +194,6 @@ async def list_profiles(
         )
 
         next_page = encode_token(end) if end < len(profiles) else ""
-        return people_pb.ListProfilesResponse(profiles=profiles[start:end], next_page_token=next_page)
+        return pb.ListProfilesResponse(profiles=profiles[start:end], next_page_token=next_page)
 
     return await runtime.read(view)

@@ -14,7 +14,7 @@ from dispatcher.log.sql import query
 from dispatcher.log.store import FROM_THE_END, LogReader, LogStore, open_pool, poll_logs
 from dispatcher.market import Market, queries
 from dispatcher.measures import Measures, Reading
-from gig.v1.page_service_pb2 import MarketOverview
+from gig.v1 import pb
 from office.desk.overview import (
     Moment,
     build_cell_rows,
@@ -47,7 +47,7 @@ class PastOverviews:
         self._dsn = dsn
         self._process = process
 
-    async def compute(self, market_id: str, time_s: float) -> MarketOverview | float:
+    async def compute(self, market_id: str, time_s: float) -> pb.MarketOverview | float:
         """Return the overview at a market time, or the fraction completed if another call is needed to finish.
 
         Raises:
@@ -79,12 +79,12 @@ class PastMarket:
 _cache: deque[PastMarket] = deque(maxlen=CACHE_SIZE)
 
 
-def compute_past_overview(dsn: str, market_id: str, time_s: float) -> MarketOverview | float | None:
+def compute_past_overview(dsn: str, market_id: str, time_s: float) -> pb.MarketOverview | float | None:
     """Return the overview, the fraction completed, or None if the time predates the log. Runs in a child process."""
     return asyncio.run(_compute_past_overview(dsn, market_id, time_s))
 
 
-async def _compute_past_overview(dsn: str, market_id: str, time_s: float) -> MarketOverview | float | None:
+async def _compute_past_overview(dsn: str, market_id: str, time_s: float) -> pb.MarketOverview | float | None:
     async with await open_pool(dsn, size=2) as pool:
         store = LogStore(pool, market_id)
         async with store.as_of_now() as reader:
@@ -122,7 +122,7 @@ async def _compute_past_overview(dsn: str, market_id: str, time_s: float) -> Mar
         "began": began_s,
         "geojson": queries.zones_geojson(market),
     }
-    return MarketOverview(json=dump_json(overview), outlines_json=dump_outlines(get_cell_names(counts)))
+    return pb.MarketOverview(json=dump_json(overview), outlines_json=dump_outlines(get_cell_names(counts)))
 
 
 async def _take_nearest_state(reader: LogReader, last: int, time_us: int) -> PastMarket:

@@ -17,8 +17,7 @@ from dispatcher.market.job_model.lifecycle import TERMINAL
 from dispatcher.market.job_model.stops import NEVER
 from geo.units import Ints, from_e7_array
 from geo.zones.zone_set import ZoneSet
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import operations_lists_pb2 as lists_pb
+from gig.v1 import pb
 from services.worker.host.live_jobs import Column, LiveJobs, to_row
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.methods.page_tokens import DEFAULT_PAGE_SIZE, decode_cursor, encode_token
@@ -26,7 +25,7 @@ from services.worker.methods.page_tokens import DEFAULT_PAGE_SIZE, decode_cursor
 # --- Filter
 
 
-ALL_STATES = frozenset(job_pb.JobState.values()) - {job_pb.JOB_STATE_UNSPECIFIED, job_pb.JOB_STATE_QUOTED}
+ALL_STATES = frozenset(pb.JobState.values()) - {pb.JOB_STATE_UNSPECIFIED, pb.JOB_STATE_QUOTED}
 
 
 def check_zone(zones: ZoneSet, name: str) -> None:
@@ -38,7 +37,7 @@ def check_zone(zones: ZoneSet, name: str) -> None:
 class JobFilter:
     """Applies all of a filter's conditions except the search text. Raises InvalidField for an unknown zone."""
 
-    def __init__(self, runtime: MarketRuntime, conditions: lists_pb.JobFilter) -> None:
+    def __init__(self, runtime: MarketRuntime, conditions: pb.JobFilter) -> None:
         self._conditions = conditions
         self._zones = queries.zones(runtime.market)
         check_zone(self._zones, conditions.zone)
@@ -74,8 +73,8 @@ MAX_CHECKED_ROWS = 2_000
 
 
 async def list_ended_jobs(
-    runtime: MarketRuntime, conditions: lists_pb.JobFilter, matching_ids: Collection[str] | None, before: int, size: int
-) -> tuple[list[job_pb.Job], int | None]:
+    runtime: MarketRuntime, conditions: pb.JobFilter, matching_ids: Collection[str] | None, before: int, size: int
+) -> tuple[list[pb.Job], int | None]:
     """Return a page of finished jobs, newest first.
 
     Args:
@@ -93,7 +92,7 @@ async def list_ended_jobs(
 
     job_filter = JobFilter(runtime, conditions)
     pool = await runtime.wait_for_projections()
-    jobs = list[job_pb.Job]()
+    jobs = list[pb.Job]()
     checked = 0
     selection = lookups.EndedJobs(job_filter.ended_states, conditions.client_id, conditions.courier_id, matching_ids)
 
@@ -101,9 +100,7 @@ async def list_ended_jobs(
         limit = min(2 * size, MAX_CHECKED_ROWS - checked)
         rows = await lookups.list_ended_jobs(pool, runtime.market_id, selection, before, limit)
         for first in range(0, len(rows), DECODE_BATCH_SIZE):
-            batch = [
-                (sequence, job_pb.Job.FromString(body)) for sequence, body in rows[first : first + DECODE_BATCH_SIZE]
-            ]
+            batch = [(sequence, pb.Job.FromString(body)) for sequence, body in rows[first : first + DECODE_BATCH_SIZE]]
             table = np.array([to_row(job) for _, job in batch], np.int64)
             for index in job_filter.select(table).tolist():
                 if len(jobs) == size:
@@ -144,12 +141,10 @@ ENDED = "ended"
 SECTIONS = {LIVE: 2, ENDED: 1}
 NUMBER = re.compile("(#?)([0-9]{1,10})")
 
-Response = lists_pb.OperationsServiceListJobsResponse
+Response = pb.OperationsServiceListJobsResponse
 
 
-async def list_jobs(
-    runtime: MarketRuntime, live: LiveJobs, request: lists_pb.OperationsServiceListJobsRequest
-) -> Response:
+async def list_jobs(runtime: MarketRuntime, live: LiveJobs, request: pb.OperationsServiceListJobsRequest) -> Response:
     """Return a page of jobs. Raises InvalidField for an unknown zone or page token."""
     conditions = request.filter
     size = request.page_size or DEFAULT_PAGE_SIZE

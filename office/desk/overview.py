@@ -27,9 +27,7 @@ from dispatcher.measures.records.couriers import STATES
 from dispatcher.measures.records.records import Records
 from geo.positions.cells import cell_at, cell_name, cell_outline
 from geo.units import E7, Ints
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from services.worker.attention.sources import OverviewSources
 from services.worker.host.market_runtime import MarketRuntime
 
@@ -215,7 +213,7 @@ MAX_LISTED_DECISIONS = 24
 MINUTE_S = 60
 
 # An event with the key of its first decision.
-Decision = tuple[events_pb.Event, DecisionKey]
+Decision = tuple[pb.Event, DecisionKey]
 
 
 async def read_latest_decisions(log: LogReader, sequence: int) -> list[Decision]:
@@ -229,28 +227,26 @@ async def read_latest_decisions(log: LogReader, sequence: int) -> list[Decision]
     return decisions[::-1]
 
 
-def build_decision_rows(decisions: Sequence[Decision], policy: policy_pb.Policy) -> list[dict[str, Any]]:
+def build_decision_rows(decisions: Sequence[Decision], policy: pb.Policy) -> list[dict[str, Any]]:
     """Build a row for each recent decision, including the affected person."""
     return [_build_row(event, key, policy) for event, key in decisions[:MAX_LISTED_DECISIONS]]
 
 
-def build_offer_rows(decisions: Sequence[Decision], policy: policy_pb.Policy) -> list[dict[str, Any]]:
+def build_offer_rows(decisions: Sequence[Decision], policy: pb.Policy) -> list[dict[str, Any]]:
     """Build an anonymised row for each recent offer, with the time rounded down to the minute."""
-    offers = [(event, key) for event, key in decisions if key.kind == transparency_pb.DECISION_KIND_OFFER][
-        :MAX_LISTED_DECISIONS
-    ]
+    offers = [(event, key) for event, key in decisions if key.kind == pb.DECISION_KIND_OFFER][:MAX_LISTED_DECISIONS]
     rows = [_build_row(event, key, policy) for event, key in offers]
     return [{**row, "person_id": "", "sentence": "", "time": row["time"] // MINUTE_S * MINUTE_S} for row in rows]
 
 
-def _build_row(event: events_pb.Event, key: DecisionKey, policy: policy_pb.Policy) -> dict[str, Any]:
+def _build_row(event: pb.Event, key: DecisionKey, policy: pb.Policy) -> dict[str, Any]:
     decision = explain(event, key.decision_id, key.person_id, policy)
     return {
         "decision_id": key.decision_id,
-        "kind": value_name(transparency_pb.DecisionKind, key.kind),
+        "kind": value_name(pb.DecisionKind, key.kind),
         "time": timestamp_us(event.time) / SECOND,
         "person_id": key.person_id,
-        "decider": value_name(transparency_pb.Decider, decision.decider),
+        "decider": value_name(pb.Decider, decision.decider),
         "sentence": decision.sentence,
     }
 

@@ -18,8 +18,7 @@ from dispatcher.core.roles import Role
 from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.market import queries
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1.page_service_pb2 import MarketOverview
+from gig.v1 import pb
 from office.desk.overview import (
     Decision,
     Point,
@@ -72,7 +71,7 @@ class OverviewStream:
         self._policy_notes: dict[int, str] = {}
         self._noted_version = 0
 
-    async def watch(self, viewer: Role | Literal["public"]) -> AsyncIterator[MarketOverview]:
+    async def watch(self, viewer: Role | Literal["public"]) -> AsyncIterator[pb.MarketOverview]:
         """Yield the current overview and each subsequent one. Slow viewers skip straight to the latest.
 
         ``viewer`` is OPERATOR, REVIEWER or PUBLIC.
@@ -86,7 +85,7 @@ class OverviewStream:
             new_cells = self._cells - sent_cells
             next_s = self._next_s
             sent_cells |= new_cells
-            yield MarketOverview(json=self._json[viewer], outlines_json=dump_outlines(new_cells))
+            yield pb.MarketOverview(json=self._json[viewer], outlines_json=dump_outlines(new_cells))
 
             while (left_s := next_s - monotonic()) > 0:  # a timer can fire early
                 await asyncio.sleep(left_s)
@@ -149,7 +148,7 @@ def compute_interval_s(cost_s: float) -> float:
     return min(max(EVERY_S, cost_s / MAX_LOOP_SHARE), MAX_EVERY_S)
 
 
-def build_summary(sources: OverviewSources, items: Sequence[oversight_pb.AttentionItem]) -> dict[str, Any]:
+def build_summary(sources: OverviewSources, items: Sequence[pb.AttentionItem]) -> dict[str, Any]:
     """Build the public summary: counts, plus the longest wait and the long-wait threshold in seconds.
 
     Args:
@@ -166,7 +165,7 @@ def build_summary(sources: OverviewSources, items: Sequence[oversight_pb.Attenti
     waits = queries.find_longest_waits(sources.runtime.market, 1, now_us)
 
     return {
-        "attention": Counter(value_name(oversight_pb.AttentionKind, item.kind) for item in items),
+        "attention": Counter(value_name(pb.AttentionKind, item.kind) for item in items),
         "longest_wait_s": (now_us - waits[0][0]) / SECOND if waits else 0,
         "long_wait_s": sources.limits.long_wait_us / SECOND,
         "reviews": len(reviews),
@@ -174,12 +173,12 @@ def build_summary(sources: OverviewSources, items: Sequence[oversight_pb.Attenti
     }
 
 
-def build_attention_rows(items: Sequence[oversight_pb.AttentionItem]) -> list[dict[str, Any]]:
+def build_attention_rows(items: Sequence[pb.AttentionItem]) -> list[dict[str, Any]]:
     """Convert attention items to JSON rows for operators. ``since`` is in Unix seconds."""
     return [
         {
             "id": item.id,
-            "kind": value_name(oversight_pb.AttentionKind, item.kind),
+            "kind": value_name(pb.AttentionKind, item.kind),
             "subject": item.subject,
             "since": timestamp_us(item.since) / SECOND,
             "sentence": item.sentence,

@@ -12,7 +12,7 @@ from dispatcher.explain.decisions import explain
 from dispatcher.explain.privacy import build_public_decision
 from dispatcher.log import lookups
 from dispatcher.market import queries
-from gig.v1 import page_service_pb2 as page_pb
+from gig.v1 import pb
 from office.desk.history import PastOverviews
 from office.desk.overview_stream import PUBLIC, OverviewStream
 from services.calls.call import Call
@@ -31,32 +31,32 @@ class PageService:
         self._past = past
 
     async def watch_public_overview(
-        self, _call: Call[page_pb.WatchPublicOverviewRequest]
-    ) -> AsyncGenerator[page_pb.WatchPublicOverviewResponse, None]:
+        self, _call: Call[pb.WatchPublicOverviewRequest]
+    ) -> AsyncGenerator[pb.WatchPublicOverviewResponse, None]:
         async for overview in self._overviews.watch(PUBLIC):
-            yield page_pb.WatchPublicOverviewResponse(overview=overview)
+            yield pb.WatchPublicOverviewResponse(overview=overview)
 
     async def watch_overview(
-        self, call: Call[page_pb.WatchOverviewRequest]
-    ) -> AsyncGenerator[page_pb.WatchOverviewResponse, None]:
+        self, call: Call[pb.WatchOverviewRequest]
+    ) -> AsyncGenerator[pb.WatchOverviewResponse, None]:
         async for overview in self._overviews.watch(call.caller.role):
-            yield page_pb.WatchOverviewResponse(overview=overview)
+            yield pb.WatchOverviewResponse(overview=overview)
 
     async def replay_overview(
-        self, call: Call[page_pb.ReplayOverviewRequest]
-    ) -> AsyncGenerator[page_pb.ReplayOverviewResponse, None]:
+        self, call: Call[pb.ReplayOverviewRequest]
+    ) -> AsyncGenerator[pb.ReplayOverviewResponse, None]:
         time_s = min(timestamp_us(call.request.time), self._runtime.clock.now()) / SECOND
-        yield page_pb.ReplayOverviewResponse(progress=0.0)  # on a busy machine, the first step can take a minute
+        yield pb.ReplayOverviewResponse(progress=0.0)  # on a busy machine, the first step can take a minute
 
         while True:
             result = await self._past.compute(self._runtime.market_id, time_s)
             if not isinstance(result, float):
                 break
-            yield page_pb.ReplayOverviewResponse(progress=result)
+            yield pb.ReplayOverviewResponse(progress=result)
 
-        yield page_pb.ReplayOverviewResponse(overview=result)
+        yield pb.ReplayOverviewResponse(overview=result)
 
-    async def explain_offer(self, call: Call[page_pb.ExplainOfferRequest]) -> page_pb.ExplainOfferResponse:
+    async def explain_offer(self, call: Call[pb.ExplainOfferRequest]) -> pb.ExplainOfferResponse:
         runtime = self._runtime
         decision_id = call.request.decision_id
         row = await lookups.get_decision(await runtime.wait_for_projections(), runtime.market_id, decision_id)
@@ -66,27 +66,27 @@ class PageService:
         decision = explain(row.event, decision_id, row.person_id, queries.policy(runtime.market))
         if not decision.HasField("offer"):
             raise NotFound("offer", decision_id)
-        return page_pb.ExplainOfferResponse(decision=build_public_decision(decision))
+        return pb.ExplainOfferResponse(decision=build_public_decision(decision))
 
-    async def get_map_zones(self, _call: Call[page_pb.GetMapZonesRequest]) -> page_pb.GetMapZonesResponse:
-        return page_pb.GetMapZonesResponse(geojson=queries.zones_geojson(self._runtime.market))
+    async def get_map_zones(self, _call: Call[pb.GetMapZonesRequest]) -> pb.GetMapZonesResponse:
+        return pb.GetMapZonesResponse(geojson=queries.zones_geojson(self._runtime.market))
 
-    async def get_job_numbers(self, call: Call[page_pb.GetJobNumbersRequest]) -> page_pb.GetJobNumbersResponse:
+    async def get_job_numbers(self, call: Call[pb.GetJobNumbersRequest]) -> pb.GetJobNumbersResponse:
         runtime = self._runtime
         job_ids = call.request.job_ids
         numbers = await lookups.fetch_job_numbers(await runtime.wait_for_projections(), runtime.market_id, job_ids)
-        return page_pb.GetJobNumbersResponse(numbers=[numbers.get(job_id, 0) for job_id in job_ids])
+        return pb.GetJobNumbersResponse(numbers=[numbers.get(job_id, 0) for job_id in job_ids])
 
     async def watch_activity(
-        self, call: Call[page_pb.WatchActivityRequest]
-    ) -> AsyncGenerator[page_pb.WatchActivityResponse, None]:
+        self, call: Call[pb.WatchActivityRequest]
+    ) -> AsyncGenerator[pb.WatchActivityResponse, None]:
         runtime = self._runtime
         person_id = call.request.person_id
         while True:
             last_activity = self._get_activity(person_id)
             until_s = monotonic() + RESPOND_EVERY_S
             time_zone = queries.policy(runtime.market).time_zone
-            yield page_pb.WatchActivityResponse(time=timestamp(runtime.clock.now()), time_zone=time_zone)
+            yield pb.WatchActivityResponse(time=timestamp(runtime.clock.now()), time_zone=time_zone)
 
             while self._get_activity(person_id) == last_activity and monotonic() < until_s:
                 await asyncio.sleep(POLL_EVERY_S)

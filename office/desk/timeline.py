@@ -9,7 +9,7 @@ from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.timeline.entries import build_timeline_entry
 from dispatcher.log import lookups
 from dispatcher.log.store import FROM_THE_END
-from gig.v1 import operations_lists_pb2 as lists_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.methods.language import load_language
@@ -19,7 +19,7 @@ from services.worker.methods.page_tokens import DEFAULT_PAGE_SIZE, decode_number
 TIMELINE_BATCH_SIZE = 20
 
 
-async def get_timeline(runtime: MarketRuntime, call: Call[lists_pb.GetTimelineRequest]) -> lists_pb.GetTimelineResponse:
+async def get_timeline(runtime: MarketRuntime, call: Call[pb.GetTimelineRequest]) -> pb.GetTimelineResponse:
     """Return a page of a job's or courier's timeline, newest first. Raise NotFound if the ID is unknown."""
     request = call.request
     language = await load_language(call)
@@ -34,7 +34,7 @@ async def get_timeline(runtime: MarketRuntime, call: Call[lists_pb.GetTimelineRe
         raise NotFound("job", subject) if of_job else NotFound("courier", subject)
 
     next_token = encode_token(events[size - 1].sequence) if len(events) > size else ""
-    response = lists_pb.GetTimelineResponse(next_page_token=next_token)
+    response = pb.GetTimelineResponse(next_page_token=next_token)
     narrator = Narrator(runtime.market, language, await runtime.fetch_job(subject) if of_job else None)
     for number, event in enumerate(events[:size], start=1):
         response.entries.append(build_timeline_entry(event, narrator))

@@ -17,10 +17,7 @@ from dispatcher.core.times import timestamp_us
 from dispatcher.pricing.tariffs import get_default_kind
 from gig.client import InvalidRequest, OperatorClient
 from gig.client.messages import new_request_id
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.people_service_pb2 import ListProfilesRequest
+from gig.v1 import pb
 from matching.loads import PASSENGER_FIELDS
 from office.imports.cells import tidy
 from office.imports.columns import COLUMNS, find_column_by_field
@@ -81,12 +78,12 @@ def place(
         zone = operator.time_zone()
         context = ParseContext(zone, policy.currency_code, timestamp_us(operator.market().time))
         try:
-            job_kind = lookups.parse_enum_option(types_pb.JobKind, "--kind", kind) or get_default_kind(policy)
+            job_kind = lookups.parse_enum_option(pb.JobKind, "--kind", kind) or get_default_kind(policy)
             spec = parse_job_spec(cells, job_kind, context)
         except InvalidField as error:
             fail(f"{_get_option_name(error.field)}: {error.description}", USAGE)
 
-        spec.stops.extend(job_pb.Stop(place=parse_place(text, "--stop")) for text in stop or ())
+        spec.stops.extend(pb.Stop(place=parse_place(text, "--stop")) for text in stop or ())
         if not pickup:
             spec.pickup.CopyFrom(operator.profile(client).place)
             if not spec.pickup.HasField("position"):
@@ -94,9 +91,9 @@ def place(
 
         try:
             if preview:
-                result = operator.call(job_service_pb.QuoteJobRequest(client_id=client, spec=spec)).quote
+                result = operator.call(pb.QuoteJobRequest(client_id=client, spec=spec)).quote
             else:
-                result = operator.call(job_service_pb.PlaceJobRequest(client_id=client, spec=spec)).job
+                result = operator.call(pb.PlaceJobRequest(client_id=client, spec=spec)).job
         except InvalidRequest as error:
             errors = (
                 f"{_get_option_name(find_column_by_field(path) or path)}: {text}" for path, text in error.fields.items()
@@ -105,7 +102,7 @@ def place(
 
     if as_json:
         lookups.print_json("quotes" if preview else "jobs", [result])
-    elif isinstance(result, job_service_pb.Quote):
+    elif isinstance(result, pb.Quote):
         typer.echo(f"The job would cost {format_price(result.fare.total)}.")
     else:
         places = f"from {format_place(result.stops[0].place)} to {format_place(result.stops[-1].place)}"
@@ -114,7 +111,7 @@ def place(
 
 def _check_client_id(operator: OperatorClient, client_id: str) -> None:
     """Exit if --client is a client's name rather than an ID, because that would bill a new account."""
-    profiles = operator.call(ListProfilesRequest(role="client", text=client_id, page_size=500)).profiles
+    profiles = operator.call(pb.ListProfilesRequest(role="client", text=client_id, page_size=500)).profiles
     matches = [profile.person_id for profile in profiles if tidy(profile.display_name) == tidy(client_id)]
     if matches and all(profile.person_id != client_id for profile in profiles):
         fail(f"--client: {client_id!r} is a client's name; use the ID {' or '.join(matches)}", USAGE)
@@ -153,20 +150,20 @@ def import_jobs(
     contact, phone, notes, date, pickup from, pickup by, deliver from, deliver by, parcels, weight, goods, cash, proof
     and client. Exits with code 1 if any row has an error.
     """
-    request = job_service_pb.ImportJobsRequest(
+    request = pb.ImportJobsRequest(
         request_id=new_request_id(),
         client_id=client,
         content=file.read_bytes(),
         preview=preview,
         apply_changes=apply_changes,
         repeat_orders=repeat,
-        kind=lookups.parse_enum_option(types_pb.JobKind, "--kind", kind),
+        kind=lookups.parse_enum_option(pb.JobKind, "--kind", kind),
     )
     for mapping in column or ():
         heading, _, key = mapping.rpartition("=")
         request.columns.add(heading=heading, column=key)
 
-    response = job_service_pb.ImportJobsResponse()
+    response = pb.ImportJobsResponse()
     with server.client(changes=True) as operator:
         _check_client_id(operator, client)
         zone = operator.time_zone()
@@ -197,19 +194,19 @@ def import_jobs(
 
 
 _STATUSES = {
-    job_service_pb.IMPORT_STATUS_NEW: "new",
-    job_service_pb.IMPORT_STATUS_PLACED: "placed",
-    job_service_pb.IMPORT_STATUS_ALREADY_IMPORTED: "already imported",
-    job_service_pb.IMPORT_STATUS_DIFFERS: "different",
-    job_service_pb.IMPORT_STATUS_CHANGED: "changed",
-    job_service_pb.IMPORT_STATUS_CHANGE_ASKED: "waiting for the courier",
-    job_service_pb.IMPORT_STATUS_ERROR: "not placed",
-    job_service_pb.IMPORT_STATUS_SKIPPED: "hidden and skipped",
-    job_service_pb.IMPORT_STATUS_MISSING: "no longer in the file",
+    pb.IMPORT_STATUS_NEW: "new",
+    pb.IMPORT_STATUS_PLACED: "placed",
+    pb.IMPORT_STATUS_ALREADY_IMPORTED: "already imported",
+    pb.IMPORT_STATUS_DIFFERS: "different",
+    pb.IMPORT_STATUS_CHANGED: "changed",
+    pb.IMPORT_STATUS_CHANGE_ASKED: "waiting for the courier",
+    pb.IMPORT_STATUS_ERROR: "not placed",
+    pb.IMPORT_STATUS_SKIPPED: "hidden and skipped",
+    pb.IMPORT_STATUS_MISSING: "no longer in the file",
 }
 
 
-def _print_import(result: job_service_pb.ImportJobsResponse, zone: tzinfo) -> None:
+def _print_import(result: pb.ImportJobsResponse, zone: tzinfo) -> None:
     table = Table(Column("row", justify="right"), "reference", "to", "read as", "price", "job", "result", box=None)
     for row in result.rows:
         outcome = _STATUSES[row.status]
@@ -232,11 +229,11 @@ def _print_import(result: job_service_pb.ImportJobsResponse, zone: tzinfo) -> No
     counts = Counter(row.status for row in result.rows)
     summary = ", ".join(f"{counts[status]} {name}" for status, name in _STATUSES.items() if counts[status])
     typer.echo(f"{pluralise(sum(bool(row.row) for row in result.rows), 'order')}: {summary}.")
-    if counts[job_service_pb.IMPORT_STATUS_DIFFERS]:
+    if counts[pb.IMPORT_STATUS_DIFFERS]:
         typer.echo("To change the jobs that differ, import the file with --apply-changes.")
-    if any(row.is_moved and row.status == job_service_pb.IMPORT_STATUS_DIFFERS for row in result.rows):
+    if any(row.is_moved and row.status == pb.IMPORT_STATUS_DIFFERS for row in result.rows):
         typer.echo("If the rows with another date are new orders, import the file with --repeat.")
-    if counts[job_service_pb.IMPORT_STATUS_MISSING]:
+    if counts[pb.IMPORT_STATUS_MISSING]:
         typer.echo("Jobs that are no longer in the file stay, unless you cancel them.")
     if guesses := ", ".join(f"{column.heading}={column.column}" for column in result.columns):
         typer.echo(f"Check these columns, and correct them with --column: {guesses}", err=True)
@@ -247,11 +244,11 @@ def _print_import(result: job_service_pb.ImportJobsResponse, zone: tzinfo) -> No
         if row.HasField("error"):
             parts = (f"Row {row.row}", row.error.heading, row.error.message)
             typer.echo(": ".join(part for part in parts if part), err=True)
-    if counts[job_service_pb.IMPORT_STATUS_ERROR]:
+    if counts[pb.IMPORT_STATUS_ERROR]:
         typer.echo("Correct these rows and import the file again. No row is placed twice.", err=True)
 
 
-def _print_row_notes(row: job_service_pb.ImportedRow, zone: tzinfo) -> None:
+def _print_row_notes(row: pb.ImportedRow, zone: tzinfo) -> None:
     """Print how a row differs from the existing job, and any addresses that the geocoder did not match exactly."""
     for difference in row.differences:
         old = _format_value(difference.field, difference.old, row.fare.currency_code, zone)
@@ -265,7 +262,7 @@ def _print_row_notes(row: job_service_pb.ImportedRow, zone: tzinfo) -> None:
             typer.echo(f'Row {row.row}: "{match.text}" is {match.found}.')
 
 
-def _format_times_and_amounts(row: job_service_pb.ImportedRow, zone: tzinfo) -> str:
+def _format_times_and_amounts(row: pb.ImportedRow, zone: tzinfo) -> str:
     """Format a row's times and amounts, one per line."""
     spec = row.spec
     lines = []

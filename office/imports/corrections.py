@@ -17,21 +17,19 @@ from dispatcher.core.time_zones import to_local_day
 from dispatcher.core.times import timestamp_us
 from dispatcher.market.job_model.orders import ONE_PARCEL, ONE_PERSON, to_job_spec
 from geo.travel.models import scalar_great_circle_m
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import RowDifference
+from gig.v1 import pb
 from office.addresses.parsing import find_house_number, has_note, is_flat_note, split_note
 from office.imports.columns import COLUMNS, WINDOWS
 from services.routing.street_names import to_terms
 
 # Positions this close count as unchanged, because a spreadsheet may round coordinates.
 ROUNDING_M = 2.0
-_ENUMS = {"proof": job_pb.ProofKind, "goods": types_pb.Goods}
+_ENUMS = {"proof": pb.ProofKind, "goods": pb.Goods}
 
 
 def apply_corrections(
-    old_spec: job_pb.JobSpec, row_spec: job_pb.JobSpec, columns: Collection[str], now_us: int
-) -> tuple[job_pb.JobSpec, list[RowDifference]]:
+    old_spec: pb.JobSpec, row_spec: pb.JobSpec, columns: Collection[str], now_us: int
+) -> tuple[pb.JobSpec, list[pb.RowDifference]]:
     """Apply a re-imported row's values to its job's spec.
 
     Args:
@@ -46,7 +44,7 @@ def apply_corrections(
     row_spec = copy_message(row_spec)
     row_spec.goods = row_spec.goods or old_spec.goods
     if not row_spec.load.ListFields():
-        row_spec.load.CopyFrom(ONE_PERSON if old_spec.kind == types_pb.JOB_KIND_RIDE else ONE_PARCEL)
+        row_spec.load.CopyFrom(ONE_PERSON if old_spec.kind == pb.JOB_KIND_RIDE else ONE_PARCEL)
     if timestamp_us(row_spec.pickup_after) <= now_us:
         row_spec.ClearField("pickup_after")
 
@@ -62,7 +60,7 @@ def apply_corrections(
     differences = []
     for key in _select_compared_columns(old_spec, row_spec, columns, now_us):
         path = COLUMNS[key].field
-        if old_spec.kind == types_pb.JOB_KIND_RIDE:
+        if old_spec.kind == pb.JOB_KIND_RIDE:
             path = path.replace("content.dropoff", "content.pickup")
         old_value = attrgetter(path)(old_spec)
         new_value = attrgetter(path)(row_spec)
@@ -76,13 +74,13 @@ def apply_corrections(
             row_spec, new_spec, replace_message_field=True, replace_repeated_field=True
         )
         differences.append(
-            RowDifference(field=key, old=_format_value(key, old_value), new=_format_value(key, new_value))
+            pb.RowDifference(field=key, old=_format_value(key, old_value), new=_format_value(key, new_value))
         )
 
     return new_spec, differences
 
 
-def get_job_day(job: job_pb.Job, zone: ZoneInfo) -> date:
+def get_job_day(job: pb.Job, zone: ZoneInfo) -> date:
     """Return the local date of a job's first time constraint, or the date it was placed if it has none."""
     spec = to_job_spec(job)
     times = (spec.pickup_after, spec.pickup_before, spec.dropoff_after, spec.dropoff_before, job.place_time)
@@ -101,7 +99,7 @@ def _merge_notes(old_notes: str, new_notes: str) -> str:
 
 
 @contextmanager
-def keep_unchanged_place(job_place: types_pb.Place, row_place: types_pb.Place) -> Iterator[None]:
+def keep_unchanged_place(job_place: pb.Place, row_place: pb.Place) -> Iterator[None]:
     """Wrap the geocoding of ``row_place``, and overwrite it with ``job_place`` if the row's place is unchanged.
 
     This preserves manual work, such as moving a pin on the map or choosing between matches for an ambiguous address.
@@ -147,7 +145,7 @@ def _get_house_number_terms(address: str) -> set[str]:
 
 
 def _select_compared_columns(
-    old_spec: job_pb.JobSpec, row_spec: job_pb.JobSpec, columns: Collection[str], now_us: int
+    old_spec: pb.JobSpec, row_spec: pb.JobSpec, columns: Collection[str], now_us: int
 ) -> Iterator[str]:
     """Yield the COLUMNS keys for the fields that the file sets, either directly or through another column."""
     keys = {*columns} - {"reference", "client", "latitude", "longitude"}
@@ -163,8 +161,8 @@ def _select_compared_columns(
     yield from (key for key, column in COLUMNS.items() if key in keys and column.field)
 
 
-def _format_value(key: str, value: types_pb.Place | Timestamp | Iterable[job_pb.Item] | int | str) -> str:
-    if isinstance(value, types_pb.Place):
+def _format_value(key: str, value: pb.Place | Timestamp | Iterable[pb.Item] | int | str) -> str:
+    if isinstance(value, pb.Place):
         return value.label or f"{value.position.latitude:.5f}, {value.position.longitude:.5f}"
     if isinstance(value, Timestamp):
         return value.ToJsonString() if value.seconds else ""

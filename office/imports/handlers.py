@@ -26,10 +26,7 @@ from dispatcher.market import Market, queries
 from dispatcher.market.job_model import lifecycle, stops
 from dispatcher.market.job_model.orders import to_job_spec
 from dispatcher.pricing.tariffs import get_default_kind
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1 import pb
 from office.addresses.handlers import Addresses, add_notes
 from office.addresses.parsing import split_note
 from office.addresses.recipients import Recipients
@@ -78,7 +75,7 @@ class Import:
     addresses: Addresses
     reader: OrderReader
     lock: asyncio.Lock
-    call: Call[job_service_pb.ImportJobsRequest]
+    call: Call[pb.ImportJobsRequest]
     previewed_jobs: int = 0
     # The file's column keys.
     _columns: frozenset[str] = frozenset()
@@ -86,11 +83,11 @@ class Import:
     _rows_in_file: frozenset[tuple[str, object]] = frozenset()
     _recipients: dict[str, Recipients] = field(default_factory=dict)
     # Recent jobs that do not match any row, by client ID. An edited row may correspond to one of them.
-    _unmatched: dict[str, list[job_pb.Job]] = field(default_factory=dict)
+    _unmatched: dict[str, list[pb.Job]] = field(default_factory=dict)
     # Clients with at least one row in this file that has been imported before.
     _repeating_clients: set[str] = field(default_factory=set)
 
-    async def run(self) -> job_service_pb.ImportJobsResponse:
+    async def run(self) -> pb.ImportJobsResponse:
         """Preview or import a page of rows. Raises InvalidField for a file-level error, or MarketUnavailable."""
         request = self.call.request
         first_index = 0
@@ -104,7 +101,7 @@ class Import:
         self._columns = frozenset(order_list.headings)
         self._rows_in_file = frozenset(zip(client_ids, row_identities, strict=True))
 
-        response = job_service_pb.ImportJobsResponse(
+        response = pb.ImportJobsResponse(
             total_rows=len(order_list.orders), ignored_columns=order_list.ignored, guessed_columns=order_list.guessed
         )
         for key, heading in order_list.headings.items():
@@ -127,7 +124,7 @@ class Import:
 
         if not response.next_page_token:
             for job in await self._find_missing_jobs(order_list.orders, row_identities, context):
-                row = response.rows.add(status=job_service_pb.IMPORT_STATUS_MISSING, client_id=job.client_id)
+                row = response.rows.add(status=pb.IMPORT_STATUS_MISSING, client_id=job.client_id)
                 row.spec.reference = job.reference
                 _show_job(row, job)
         return response
@@ -151,7 +148,7 @@ class Import:
             # Do not save the mapping for a column without a heading ("#3"): the next file may use it for other data.
             named_columns = [choice for choice in request.columns if not choice.heading.removeprefix("#").isdigit()]
             if named_columns and named_columns != saved_columns[-len(named_columns) :]:
-                change = SetProfileRequest(person_id=request.client_id, columns=named_columns)
+                change = pb.SetProfileRequest(person_id=request.client_id, columns=named_columns)
                 await self.runtime.submit(Command(change, caller_id=caller.person_id, role=caller.role), lambda _: None)
 
         if "client" in order_list.headings:
@@ -161,7 +158,7 @@ class Import:
     def _build_context(self, market: Market) -> ParseContext:
         return ParseContext(queries.time_zone(market), queries.policy(market).currency_code, self.runtime.clock.now())
 
-    async def _list_unmatched_jobs(self, client_id: str, context: ParseContext) -> list[job_pb.Job]:
+    async def _list_unmatched_jobs(self, client_id: str, context: ParseContext) -> list[pb.Job]:
         """Return a client's recent jobs whose IDs do not match any row in the file."""
         if client_id not in self._unmatched:
             identities = [row for client, row in self._rows_in_file if client == client_id and isinstance(row, tuple)]
@@ -177,7 +174,7 @@ class Import:
 
     async def _find_missing_jobs(
         self, orders: list[OrderRow], identities: list[tuple[str, ...] | InvalidField], context: ParseContext
-    ) -> list[job_pb.Job]:
+    ) -> list[pb.Job]:
         """Return the imported jobs whose rows appear to have been deleted from the file.
 
         This only applies if the file repeats a previously imported row, and only to the days that it covers. A job
@@ -210,7 +207,7 @@ class Import:
 
     async def _import_row(
         self,
-        row: job_service_pb.ImportedRow,
+        row: pb.ImportedRow,
         order: OrderRow,
         identity: tuple[str, ...] | InvalidField,
         context: ParseContext,
@@ -220,7 +217,7 @@ class Import:
         row.spec.reference = order.cells.get("reference", "")[:64]
         row.spec.dropoff.label = order.cells.get("address", "")[:200]
         if order.is_hidden:
-            row.status = job_service_pb.IMPORT_STATUS_SKIPPED
+            row.status = pb.IMPORT_STATUS_SKIPPED
             return
         if isinstance(identity, InvalidField):
             raise identity
@@ -237,7 +234,7 @@ class Import:
             return
 
         command = Command(
-            job_service_pb.PlaceJobRequest(client_id=row.client_id, spec=row.spec),
+            pb.PlaceJobRequest(client_id=row.client_id, spec=row.spec),
             item_id=job_id,
             request_key=None if request.preview else self._build_key(job_id),
             caller_id=self.call.caller.person_id,
@@ -254,13 +251,11 @@ class Import:
             if existing_job is None:
                 job = await self.runtime.submit(command, lambda market: copy_message(queries.job(market, job_id)))
                 _show_job(row, job)
-                row.status = job_service_pb.IMPORT_STATUS_PLACED
+                row.status = pb.IMPORT_STATUS_PLACED
                 return
         await self._reimport_row(row, order, existing_job, context)
 
-    async def _find_on_other_day(
-        self, row: job_service_pb.ImportedRow, order: OrderRow, context: ParseContext
-    ) -> job_pb.Job | None:
+    async def _find_on_other_day(self, row: pb.ImportedRow, order: OrderRow, context: ParseContext) -> pb.Job | None:
         """Return the order's job if its date was corrected. Fill in ``row.spec`` unless the job was already moved."""
         reference = normalize_reference(order.cells.get("reference", ""))
         day = find_order_day(order.cells, context.zone)
@@ -283,12 +278,12 @@ class Import:
             row.similar_number = next((job.number for job in similar_jobs if job.state not in lifecycle.TERMINAL), 0)
         return moved_job
 
-    async def _preview_row(self, row: job_service_pb.ImportedRow, command: Command) -> None:
+    async def _preview_row(self, row: pb.ImportedRow, command: Command) -> None:
         """Fill in ``row`` with the job that ``command`` would place."""
         job = await self.runtime.read_with_routes(lambda market: self._preview_job(market, command))
         _show_job(row, job)
 
-        row.status = job_service_pb.IMPORT_STATUS_NEW
+        row.status = pb.IMPORT_STATUS_NEW
         if row.client_id == self.call.request.client_id:
             self.previewed_jobs += 1
 
@@ -296,7 +291,7 @@ class Import:
         """Return the idempotency key for placing or changing a job. It is the same for every page and retry."""
         return build_request_key(self.call)._replace(name=(*parts, self.call.request.request_id), digest=0)
 
-    async def _find_job(self, job_id: str) -> job_pb.Job | None:
+    async def _find_job(self, job_id: str) -> pb.Job | None:
         job = queries.jobs(self.runtime.market).get(job_id)
         if job is not None:
             return await self.runtime.read(lambda _market: copy_message(job))
@@ -304,10 +299,10 @@ class Import:
 
     async def _fill_spec(
         self,
-        row: job_service_pb.ImportedRow,
+        row: pb.ImportedRow,
         order: OrderRow,
         context: ParseContext,
-        current_spec: job_pb.JobSpec | None = None,
+        current_spec: pb.JobSpec | None = None,
     ) -> None:
         """Parse, validate and geocode an order into ``row.spec``, so that it is ready for PlaceJob.
 
@@ -321,7 +316,7 @@ class Import:
         spec.CopyFrom(parse_job_spec(order.cells, kind or get_default_kind(policy), context))
         if order.articles:
             spec.content.items.extend(parse_items(order.articles))
-        spec.pays_cash = spec.kind == types_pb.JOB_KIND_RIDE and policy.payments.rides_paid_in_car
+        spec.pays_cash = spec.kind == pb.JOB_KIND_RIDE and policy.payments.rides_paid_in_car
         if current_spec and not spec.HasField("pickup"):
             spec.pickup.CopyFrom(current_spec.pickup)
 
@@ -349,21 +344,21 @@ class Import:
                 if place.address:
                     row.matches.append(await self._locate(end, row))
 
-    async def _locate(self, end: str, row: job_service_pb.ImportedRow) -> job_service_pb.AddressMatch:
+    async def _locate(self, end: str, row: pb.ImportedRow) -> pb.AddressMatch:
         """Geocode a row's pickup or drop-off. Each client's past recipients are loaded once and reused for all rows."""
         if row.client_id not in self._recipients:
             self._recipients[row.client_id] = await self.addresses.load_recipients(row.client_id)
         return await self.addresses.locate_imported(end, row.spec, self._recipients[row.client_id])
 
-    def _preview_job(self, market: Market, command: Command) -> job_pb.Job:
-        assert isinstance(command.request, job_service_pb.PlaceJobRequest)
+    def _preview_job(self, market: Market, command: Command) -> pb.Job:
+        assert isinstance(command.request, pb.PlaceJobRequest)
         if command.request.client_id == self.call.request.client_id:
             queries.check_open_jobs(market, command.request.client_id, self.previewed_jobs)
 
         job = self.runtime.preview(command)[0].job_placed.job
-        return job_pb.Job(stops=job.stops, fare=job.fare)
+        return pb.Job(stops=job.stops, fare=job.fare)
 
-    async def _find_twin(self, client_id: str, identity: tuple[str, ...], context: ParseContext) -> job_pb.Job | None:
+    async def _find_twin(self, client_id: str, identity: tuple[str, ...], context: ParseContext) -> pb.Job | None:
         """Return the job imported from a row that differs from this one only in whether it gives today's date.
 
         Return None unless that job is still open, or was placed today and has been completed.
@@ -379,12 +374,10 @@ class Import:
             return job
         return None
 
-    async def _reimport_row(
-        self, row: job_service_pb.ImportedRow, order: OrderRow, job: job_pb.Job, context: ParseContext
-    ) -> None:
+    async def _reimport_row(self, row: pb.ImportedRow, order: OrderRow, job: pb.Job, context: ParseContext) -> None:
         """Report an order's existing job, and update it if requested. Raises an error if the update is rejected."""
         row.ClearField("matches")
-        row.status = job_service_pb.IMPORT_STATUS_ALREADY_IMPORTED
+        row.status = pb.IMPORT_STATUS_ALREADY_IMPORTED
         if job.client_id != row.client_id:  # the client has since been erased
             return
 
@@ -393,7 +386,7 @@ class Import:
             with suppress(InvalidField, WrongState):  # a retry reports the address matches again
                 await self._fill_spec(row, order, context)
             _show_job(row, job)
-            row.status = job_service_pb.IMPORT_STATUS_PLACED
+            row.status = pb.IMPORT_STATUS_PLACED
         elif self._has_done(job.job_id, "change"):
             row.status = _get_change_status(job)
         else:
@@ -403,9 +396,7 @@ class Import:
         """Return whether an earlier attempt at this request has already placed or changed the job."""
         return not self.call.request.preview and bool(self.runtime.market.find_subject(self._build_key(*parts)))
 
-    async def _compare(
-        self, row: job_service_pb.ImportedRow, order: OrderRow, job: job_pb.Job, context: ParseContext
-    ) -> None:
+    async def _compare(self, row: pb.ImportedRow, order: OrderRow, job: pb.Job, context: ParseContext) -> None:
         """Add the differences between an order and its job to ``row``, then quote or apply the change."""
         columns = self._columns
         if "reference" not in order.cells:
@@ -438,7 +429,7 @@ class Import:
             else:
                 await self._change_job(row)
 
-    async def _change_job(self, row: job_service_pb.ImportedRow) -> None:
+    async def _change_job(self, row: pb.ImportedRow) -> None:
         """Quote the change from the existing job to ``row.spec``, and apply it if requested."""
         request = self.call.request
         runtime = self.runtime
@@ -447,12 +438,10 @@ class Import:
             raise InvalidField(path, text)
 
         build_command = partial(Command, role=caller.role, caller_id=caller.person_id, live=runtime.positions)
-        quote = build_command(
-            job_service_pb.QuoteChangeRequest(client_id=row.client_id, job_id=row.job_id, spec=row.spec)
-        )
+        quote = build_command(pb.QuoteChangeRequest(client_id=row.client_id, job_id=row.job_id, spec=row.spec))
         change = await runtime.read_with_routes(lambda _market: runtime.preview(quote)[-1].change_quoted.change)
         _show_price(row, change)
-        row.status = job_service_pb.IMPORT_STATUS_DIFFERS
+        row.status = pb.IMPORT_STATUS_DIFFERS
         if request.preview or not request.apply_changes or row.row in request.kept_rows:
             return
 
@@ -460,7 +449,7 @@ class Import:
         _show_price(row, change)
 
         acceptance = build_command(
-            job_service_pb.ChangeJobRequest(client_id=row.client_id, job_id=row.job_id, change_id=change.change_id),
+            pb.ChangeJobRequest(client_id=row.client_id, job_id=row.job_id, change_id=change.change_id),
             request_key=self._build_key(row.job_id, "change"),
         )
         row.status = await runtime.submit(
@@ -468,12 +457,12 @@ class Import:
         )
 
 
-def _rewind_context(job: job_pb.Job, context: ParseContext) -> ParseContext:
+def _rewind_context(job: pb.Job, context: ParseContext) -> ParseContext:
     """Return the parse context from when a job was first imported, so that the same cells give the same times."""
     return replace(context, now_us=timestamp_us(job.place_time))
 
 
-def _is_similar(row: job_service_pb.ImportedRow, job: job_pb.Job) -> bool:
+def _is_similar(row: pb.ImportedRow, job: pb.Job) -> bool:
     dropoff = stops.get_dropoff(job)
     name = row.spec.content.dropoff.contact_name
     same_position = dropoff.place.position == row.spec.dropoff.position
@@ -481,17 +470,17 @@ def _is_similar(row: job_service_pb.ImportedRow, job: job_pb.Job) -> bool:
     return same_position or same_name
 
 
-def _is_before_pickup(job: job_pb.Job) -> bool:
+def _is_before_pickup(job: pb.Job) -> bool:
     return job.state not in lifecycle.TERMINAL and job.state != lifecycle.PICKED_UP
 
 
-def _get_change_status(job: job_pb.Job) -> job_service_pb.ImportStatus.ValueType:
-    if job.change.needs_answer and job.change.state != job_pb.JOB_CHANGE_STATE_MADE:
-        return job_service_pb.IMPORT_STATUS_CHANGE_ASKED
-    return job_service_pb.IMPORT_STATUS_CHANGED
+def _get_change_status(job: pb.Job) -> pb.ImportStatus.ValueType:
+    if job.change.needs_answer and job.change.state != pb.JOB_CHANGE_STATE_MADE:
+        return pb.IMPORT_STATUS_CHANGE_ASKED
+    return pb.IMPORT_STATUS_CHANGED
 
 
-def _show_price(row: job_service_pb.ImportedRow, change: job_pb.JobChange) -> None:
+def _show_price(row: pb.ImportedRow, change: pb.JobChange) -> None:
     """Add a change's price to its row. Raise WrongState if the change is impossible, or causes a delay or a fee."""
     reasons = [*change.obstacles, *change.delays]
     if change.cancellation_fee_minor_units:
@@ -526,7 +515,7 @@ def _resolve_clients(orders: list[OrderRow], market: Market, default_id: str) ->
             yield replace(order, error=order.error or error)
 
 
-def _show_job(row: job_service_pb.ImportedRow, job: job_pb.Job) -> None:
+def _show_job(row: pb.ImportedRow, job: pb.Job) -> None:
     """Copy a job's ID, number, places, pickup time, drop-off details and fare into its row."""
     pickup = job.stops[stops.FIRST]
     dropoff = stops.get_dropoff(job)
@@ -543,8 +532,8 @@ def _show_job(row: job_service_pb.ImportedRow, job: job_pb.Job) -> None:
     row.fare.CopyFrom(job.fare.total)
 
 
-def _show_error(row: job_service_pb.ImportedRow, error: DispatchError) -> None:
-    row.status = job_service_pb.IMPORT_STATUS_ERROR
+def _show_error(row: pb.ImportedRow, error: DispatchError) -> None:
+    row.status = pb.IMPORT_STATUS_ERROR
     row.error.reason = error.reason
     row.error.message = error.message
     row.ClearField("matches")

@@ -19,8 +19,7 @@ from dispatcher.core.formatting import shorten_for_error
 from dispatcher.core.money import get_currency_digits
 from dispatcher.core.time_zones import to_local_day
 from dispatcher.core.times import HOUR_US, set_time, to_unix_us
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from office.addresses.parsing import get_zone_country
 from office.imports import cells as parsers
 from office.imports.cells import Moment, require_one_meaning, tidy
@@ -236,16 +235,16 @@ def _join_rows(rows: Sequence[OrderRow]) -> OrderRow:
     )
 
 
-def parse_items(articles: Sequence[Cells]) -> Iterator[job_pb.Item]:
+def parse_items(articles: Sequence[Cells]) -> Iterator[pb.Item]:
     """Yield an order's items, skipping zero quantities. A quantity such as "0.5 kg" is prepended to the title."""
     for article in articles:
         title = " ".join(article["items"].split())
         quantity = article.get("quantity", "1")
         counts = parsers.parse_count(tidy(quantity))
         if counts:
-            yield job_pb.Item(title=title[:120], quantity=min(counts))
+            yield pb.Item(title=title[:120], quantity=min(counts))
         elif quantity != "0":
-            yield job_pb.Item(title=f"{quantity} {title}"[:120], quantity=1)
+            yield pb.Item(title=f"{quantity} {title}"[:120], quantity=1)
 
 
 # --- Parsing an order
@@ -269,27 +268,27 @@ _TIME_KEYS = ("pickup_after", "pickup_before", "deliver_after", "deliver_before"
 _SLASHED_DATE = r"\b\d\d?/\d\d?/\d\d"
 _POSITION = re.compile(r"(-?\d+(?:\.\d+)?) ?[,; ] ?(-?\d+(?:\.\d+)?)")
 _PROOFS = {
-    **dict.fromkeys(("", "-", "no", "none", "aucune", "keiner", "nein", "non"), job_pb.PROOF_KIND_UNSPECIFIED),
-    **dict.fromkeys(("code", "pin"), job_pb.PROOF_KIND_CODE),
-    **dict.fromkeys(("photo", "foto"), job_pb.PROOF_KIND_PHOTO),
-    **dict.fromkeys(("signature", "unterschrift"), job_pb.PROOF_KIND_SIGNATURE),
+    **dict.fromkeys(("", "-", "no", "none", "aucune", "keiner", "nein", "non"), pb.PROOF_KIND_UNSPECIFIED),
+    **dict.fromkeys(("code", "pin"), pb.PROOF_KIND_CODE),
+    **dict.fromkeys(("photo", "foto"), pb.PROOF_KIND_PHOTO),
+    **dict.fromkeys(("signature", "unterschrift"), pb.PROOF_KIND_SIGNATURE),
 }
 _GOODS = {
-    "": types_pb.GOODS_UNSPECIFIED,
-    "express": types_pb.GOODS_EXPRESS,
-    **dict.fromkeys(("meal", "repas", "essen", "mahlzeit"), types_pb.GOODS_MEAL),
-    **dict.fromkeys(("parcel", "colis", "paket"), types_pb.GOODS_PARCEL),
+    "": pb.GOODS_UNSPECIFIED,
+    "express": pb.GOODS_EXPRESS,
+    **dict.fromkeys(("meal", "repas", "essen", "mahlzeit"), pb.GOODS_MEAL),
+    **dict.fromkeys(("parcel", "colis", "paket"), pb.GOODS_PARCEL),
 }
 
 
-def parse_place(text: str) -> types_pb.Place:
+def parse_place(text: str) -> pb.Place:
     """Parse a place as a position such as "42.507, 1.521", or otherwise as an address."""
     if match := _POSITION.fullmatch(text):
-        return types_pb.Place(position=types_pb.Position(latitude=float(match[1]), longitude=float(match[2])))
-    return types_pb.Place(address=" ".join(text.split()))
+        return pb.Place(position=pb.Position(latitude=float(match[1]), longitude=float(match[2])))
+    return pb.Place(address=" ".join(text.split()))
 
 
-def parse_job_spec(cells: Cells, kind: types_pb.JobKind.ValueType, context: ParseContext) -> job_pb.JobSpec:
+def parse_job_spec(cells: Cells, kind: pb.JobKind.ValueType, context: ParseContext) -> pb.JobSpec:
     """Parse an order into a job spec. The pickup is left unset if the order does not specify one.
 
     The caller must validate the spec against the protobuf schema's rules and geocode its addresses.
@@ -302,8 +301,8 @@ def parse_job_spec(cells: Cells, kind: types_pb.JobKind.ValueType, context: Pars
     Raises:
         InvalidField: A cell is missing, invalid or ambiguous.
     """
-    is_ride = kind == types_pb.JOB_KIND_RIDE
-    spec = job_pb.JobSpec(
+    is_ride = kind == pb.JOB_KIND_RIDE
+    spec = pb.JobSpec(
         kind=kind,
         reference=cells.get("reference", ""),
         pickup=parse_place(cells["pickup"]) if "pickup" in cells else None,
@@ -319,7 +318,7 @@ def parse_job_spec(cells: Cells, kind: types_pb.JobKind.ValueType, context: Pars
     # The second address line contains a flat or company name. Some exports repeat it in the first line.
     second_line = cells.get("address_2", "")
     notes = ["" if cells.get("address", "").endswith(f" {second_line}") else second_line, cells.get("notes")]
-    details = job_pb.StopDetails(
+    details = pb.StopDetails(
         contact_name=" ".join(cells[key] for key in ("first_name", "contact") if key in cells),
         instructions=", ".join(filter(None, notes)),
     )
@@ -338,17 +337,15 @@ def parse_job_spec(cells: Cells, kind: types_pb.JobKind.ValueType, context: Pars
     return spec
 
 
-def parse_dropoff(cells: Cells) -> types_pb.Place:
+def parse_dropoff(cells: Cells) -> pb.Place:
     """Parse an order's drop-off, raising InvalidField if it is missing or its coordinates are invalid."""
     street = " ".join(cells[key] for key in ("address", "house_number") if key in cells)
     area = " ".join(cells[key] for key in ("postcode", "city") if key in cells)
     place = parse_place(", ".join(filter(None, (street, area))))
 
     if "latitude" in cells or "longitude" in cells:
-        position = types_pb.Position(
-            latitude=_parse_degrees(cells, "latitude"), longitude=_parse_degrees(cells, "longitude")
-        )
-        return types_pb.Place(position=position, label=place.address)
+        position = pb.Position(latitude=_parse_degrees(cells, "latitude"), longitude=_parse_degrees(cells, "longitude"))
+        return pb.Place(position=position, label=place.address)
     if "address" not in cells:
         raise InvalidField("address", "is required: enter the destination", "NO_ADDRESS")
     return place
@@ -368,7 +365,7 @@ def _parse_cash(text: str, currency_code: str) -> int:
     return require_one_meaning(parsers.parse_amount(tidy(text), currency_code), "cash", expected, "BAD_AMOUNT")
 
 
-def _parse_load(cells: Cells, *, is_ride: bool) -> types_pb.Load:
+def _parse_load(cells: Cells, *, is_ride: bool) -> pb.Load:
     """Parse an order's load, defaulting to one person for a ride and one parcel for a delivery."""
     counts = {key: _parse_count(cells, key) for key in COUNT_KEYS if key in cells}
     if not is_ride:
@@ -376,7 +373,7 @@ def _parse_load(cells: Cells, *, is_ride: bool) -> types_pb.Load:
     elif not counts.get("wheelchairs") and not counts.setdefault("persons", 1):
         raise InvalidField("persons", "must be at least 1, unless the ride has a wheelchair", "BAD_NUMBER")
 
-    load = types_pb.Load(**{key: count for key, count in counts.items() if count})
+    load = pb.Load(**{key: count for key, count in counts.items() if count})
     if "weight" in cells:
         load.weight_grams = require_one_meaning(
             parsers.parse_weight(tidy(cells["weight"])), "weight", "a weight, such as 2.5 kg or 1200 g", "BAD_WEIGHT"

@@ -35,12 +35,7 @@ from dispatcher.measures.records.jobs import Payment
 from dispatcher.measures.records.work_time import LONG_SHIFTS_H
 from dispatcher.policy.defaults import fill_in
 from dispatcher.pricing import floors
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import people_service_pb2 as people_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from office.reports.request import Request
 
 DAY = timedelta(days=1)
@@ -95,9 +90,9 @@ class Stretch:
         counts: The market's totals, with keys such as "pay/base".
     """
 
-    policy: policy_pb.Policy
+    policy: pb.Policy
     start_us: int
-    replaces: policy_pb.Policy | None
+    replaces: pb.Policy | None
     counts: Counter[str] = field(default_factory=Counter)
 
 
@@ -125,10 +120,10 @@ class Evidence:
     events: tuple[int, int] | None
     people: list[Person]
     stretches: list[Stretch]
-    announced: events_pb.PolicyAnnounced | None
+    announced: pb.PolicyAnnounced | None
     open_us: int
     people_behind: dict[str, int]
-    names: policy_pb.NoticePolicy
+    names: pb.NoticePolicy
     is_mixed: bool = False
     is_simulated: bool = False
 
@@ -138,7 +133,7 @@ class Evidence:
         return str(to_local_day(self.end_us - 1, self.zone))
 
     @property
-    def policy(self) -> policy_pb.Policy:
+    def policy(self) -> pb.Policy:
         """The policy in force at the end of the period. A missing operator or contact comes from the latest policy."""
         policy = copy_message(self.stretches[-1].policy)
         policy.notice.operator_name = policy.notice.operator_name or self.names.operator_name
@@ -177,7 +172,7 @@ def _drop_zeros(sums: Mapping[str, int]) -> dict[str, int]:
     return {name: value for name, value in sums.items() if value}
 
 
-def _to_hex(policy: policy_pb.Policy | None) -> str:
+def _to_hex(policy: pb.Policy | None) -> str:
     return "" if policy is None else policy.SerializeToString(deterministic=True).hex()
 
 
@@ -226,9 +221,9 @@ class Collector:
         self._is_hourly: dict[str, bool | None] = {}
 
         self._stretches: list[Stretch] = []
-        self._announced: events_pb.PolicyAnnounced | None = None
-        self._opened = events_pb.MarketOpened()
-        self._names = policy_pb.NoticePolicy()
+        self._announced: pb.PolicyAnnounced | None = None
+        self._opened = pb.MarketOpened()
+        self._names = pb.NoticePolicy()
 
         self._day = date.min
         self._day_end_us = 0
@@ -241,7 +236,7 @@ class Collector:
         # The log's hash tree. A caller that skips events must replace it with the tree for the entire log.
         self.tree = LogTree()
 
-    def resume(self, measures: Measures, milestones: Iterable[events_pb.Event]) -> None:
+    def resume(self, measures: Measures, milestones: Iterable[pb.Event]) -> None:
         """Start from a snapshot, instead of applying all earlier events.
 
         Args:
@@ -270,7 +265,7 @@ class Collector:
         """Whether the period and its top-ups have been read. After that, only milestones and the last event matter."""
         return self._is_over and bool(self._stretches) and self._log_end_us > self._read_until_us
 
-    def apply(self, event: events_pb.Event) -> None:
+    def apply(self, event: pb.Event) -> None:
         """Apply the next event, ignoring any after the request's ``last_event``."""
         if self.request.last_event is not None and event.sequence > self.request.last_event:
             return
@@ -436,7 +431,7 @@ class Collector:
 
     # --- Top-ups
 
-    def _apply_after_period(self, event: events_pb.Event) -> None:
+    def _apply_after_period(self, event: pb.Event) -> None:
         """Keep measuring until a day after the last shift or pay period that could still receive a top-up ends."""
         records = self._records
         settled = {floor.settled for stretch in self._stretches for floor in stretch.policy.floors}
@@ -454,7 +449,7 @@ class Collector:
         if floors.PAY_PERIOD in settled or not event.HasField("period_settled"):
             self._measure(event)
 
-    def _measure(self, event: events_pb.Event) -> None:
+    def _measure(self, event: pb.Event) -> None:
         """Apply an event to the measures, and distribute its top-up, if any."""
         ends_shift = event.HasField("courier_offline")
         body = event.courier_offline if ends_shift else event.period_settled
@@ -492,7 +487,7 @@ class Collector:
 
     # --- Totals that the measures do not track
 
-    def _note(self, event: events_pb.Event) -> None:
+    def _note(self, event: pb.Event) -> None:
         tallies = self._tallies
         couriers = self._couriers
         match event.WhichOneof("body"):
@@ -537,7 +532,7 @@ class Collector:
             family, _, _ = name.partition("/")
             self._people_behind[family].add(person_id)
 
-    def _begin_stretch(self, logged: policy_pb.Policy) -> None:
+    def _begin_stretch(self, logged: pb.Policy) -> None:
         policy = copy_message(logged)
         now_us = self._records.now_us
         if self._announced and timestamp_us(self._announced.effective_time) <= now_us:
@@ -560,13 +555,13 @@ class Collector:
             person = tracked.person if tracked else Person(first_day=self._day)
             self._couriers[courier_id] = _TrackedCourier(person, record)
 
-    def _set_status(self, profile: people_pb.Profile) -> None:
+    def _set_status(self, profile: pb.Profile) -> None:
         """Record the employment status as of the end of the period, falling back to the first one stated later."""
         if self._is_over and self._statuses.get(profile.person_id):
             return
 
         status = profile.employment_status
-        self._statuses[profile.person_id] = value_name(people_pb.EmploymentStatus, status) if status else ""
+        self._statuses[profile.person_id] = value_name(pb.EmploymentStatus, status) if status else ""
 
 
 def _subtract(before: Counter[str], after: Counter[str]) -> dict[str, int]:
@@ -607,11 +602,11 @@ def _add_day(person: Person, record: CourierRecord, day: date, online_us: int) -
             person.days[str(hours)] += 1
 
     person.last_day = day
-    person.vehicle = value_name(types_pb.VehicleType, record.vehicle)
+    person.vehicle = value_name(pb.VehicleType, record.vehicle)
     person.stars = round(record.score.stars, 2) if record.score.ratings > 0 else None
 
 
-def _compare_with_alternative(reason: offer_pb.OfferReason, policy: policy_pb.Policy) -> Counter[str]:
+def _compare_with_alternative(reason: pb.OfferReason, policy: pb.Policy) -> Counter[str]:
     """Return counts that compare an offer's courier with the best courier who did not get the offer.
 
     "gap/TERM" is the absolute difference between the two couriers in one cost term. "decisive/TERM" is 1 if removing
@@ -621,10 +616,10 @@ def _compare_with_alternative(reason: offer_pb.OfferReason, policy: policy_pb.Po
     if reason.couriers_considered:
         counts["rounds/offers"] = 1
     for filter_count in reason.gates:
-        counts[f"filters/{value_name(offer_pb.EligibilityFilter, filter_count.gate)}"] += filter_count.removed
+        counts[f"filters/{value_name(pb.EligibilityFilter, filter_count.gate)}"] += filter_count.removed
 
     # Custom matchers and the greedy solver do not choose by these costs.
-    if not reason.alternatives or reason.matcher or policy.matching.solver == policy_pb.SOLVER_GREEDY_NEAREST:
+    if not reason.alternatives or reason.matcher or policy.matching.solver == pb.SOLVER_GREEDY_NEAREST:
         return counts
 
     alternative = reason.alternatives[0]
@@ -639,12 +634,12 @@ def _compare_with_alternative(reason: offer_pb.OfferReason, policy: policy_pb.Po
     return counts
 
 
-def _sum_outcome(review: transparency_pb.Review, now_us: int) -> dict[str, int]:
+def _sum_outcome(review: pb.Review, now_us: int) -> dict[str, int]:
     """Return a decided review's totals: a contest's reply time and compensation, or held pay released or refused."""
     if review.kind == CONTEST:
         late = now_us > timestamp_us(review.answer_by_time)
         took_us = now_us - timestamp_us(review.open_time)
         return {"replies/us": took_us, "replies/late": int(late), "replies/paid": review.compensation_minor_units}
 
-    released = review.outcome == transparency_pb.REVIEW_OUTCOME_OVERTURNED
+    released = review.outcome == pb.REVIEW_OUTCOME_OVERTURNED
     return {"held/released" if released else "held/refused": sum(line.minor_units for line in review.held_pay)}

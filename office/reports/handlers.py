@@ -15,7 +15,7 @@ from dispatcher.core.time_zones import to_local_day
 from dispatcher.core.times import DAY_US, HOUR_US
 from dispatcher.log.store import LogStore, open_pool
 from dispatcher.market import Market, queries
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from office.reports.request import ReportKind, Request
 from services.calls.call import Call
 from services.runtime.warm_process import run_in_child
@@ -34,11 +34,11 @@ class Reports:
         self._edition: object = None
         self._notices: dict[tuple[str, str], bytes] = {}
 
-    async def get(self, call: Call[transparency_pb.GetReportRequest]) -> transparency_pb.GetReportResponse:
+    async def get(self, call: Call[pb.GetReportRequest]) -> pb.GetReportResponse:
         """Return a report in the version for the caller's role. Raises InvalidField, NotAllowed or WrongState."""
         market = self._runtime.market
         request = _parse_request(call, queries.time_zone(market), market.time_us)
-        variant = (value_name(transparency_pb.ReportFormat, call.request.format), call.language)
+        variant = (value_name(pb.ReportFormat, call.request.format), call.language)
 
         rules = await self._runtime.read(_get_policy_edition)  # also waits until the log is durable
         edition = rules, self._runtime.clock.now() // HOUR_US
@@ -54,7 +54,7 @@ class Reports:
                 )
             except BrokenExecutor as error:
                 raise MarketUnavailable("REPORT_FAILED", "the report could not be generated: try again") from error
-        return transparency_pb.GetReportResponse.FromString(cache[variant])
+        return pb.GetReportResponse.FromString(cache[variant])
 
 
 def _get_policy_edition(market: Market) -> tuple[int, bytes]:
@@ -62,10 +62,10 @@ def _get_policy_edition(market: Market) -> tuple[int, bytes]:
     return queries.policy(market).version, announced.SerializeToString() if announced else b""
 
 
-def _parse_request(call: Call[transparency_pb.GetReportRequest], zone: tzinfo, last_event_us: int) -> Request:
+def _parse_request(call: Call[pb.GetReportRequest], zone: tzinfo, last_event_us: int) -> Request:
     first = call.request.first_month
     last = call.request.last_month
-    kind = ReportKind(value_name(transparency_pb.ReportKind, call.request.kind))
+    kind = ReportKind(value_name(pb.ReportKind, call.request.kind))
 
     if call.caller.role == Role.COURIER and kind is not ReportKind.NOTICE:
         raise NotAllowed("NOT_YOURS", "couriers can only read the notice: ask a representative", method=call.method)
@@ -105,7 +105,7 @@ def draft_in_process(dsn: str, market_id: str, request: Request, form: str, lang
     report = finish_report(collector)
 
     file_format = cast(files.Format, form)
-    return transparency_pb.GetReportResponse(
+    return pb.GetReportResponse(
         file_name=files.format_file_name(report, file_format, language),
         media_type=files.MEDIA_TYPES[file_format],
         content=files.render_file(report, file_format, language),

@@ -11,11 +11,11 @@ from dispatcher.log.sql import query
 from dispatcher.log.store import LogReader
 from dispatcher.log.tree.stored import build_whole_tree
 from dispatcher.measures import Measures
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from office.reports.evidence import Collector
 
 
-async def read_needed_events(collector: Collector, log: LogReader) -> AsyncIterator[events_pb.Event]:
+async def read_needed_events(collector: Collector, log: LogReader) -> AsyncIterator[pb.Event]:
     """Resume a new collector from a snapshot, and yield the events that it still needs.
 
     Apply each event before fetching the next, and leave ``request.last_event`` unset. The result matches a full replay.

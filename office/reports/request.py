@@ -7,7 +7,7 @@ from datetime import date
 from enum import StrEnum
 
 from dispatcher.core.exhaustive import check_same_members
-from gig.v1 import people_service_pb2 as people_pb
+from gig.v1 import pb
 
 
 class ReportKind(StrEnum):
@@ -32,7 +32,7 @@ class Status(StrEnum):
         return self.name.lower()
 
 
-check_same_members(Status, people_pb.EmploymentStatus)
+check_same_members(Status, pb.EmploymentStatus)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

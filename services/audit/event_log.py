@@ -23,11 +23,7 @@ from dispatcher.measures.records.window import WHOLE_LOG, Window
 from dispatcher.pricing.prices import STOPS, get_applied_surge
 from dispatcher.pricing.tariffs import PARCELS, URGENT, WEIGHT, ZONE, is_flat
 from geo.travel.roads.model import Roads, RoadTimes
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.edges.costs import MILLI, TERMS, compute_pair_terms
 from matching.edges.graph import Candidates
 from matching.problem import MISSING, Weights
@@ -86,9 +82,9 @@ class LogObserver:
         self._trips: dict[str, Row] = {}
         self._open_offers: dict[str, Row] = {}
         # A round is logged after the events that arrived while it was being solved, so events are applied with a delay.
-        self._pending = deque[events_pb.Event]()
+        self._pending = deque[pb.Event]()
 
-    def add(self, event: events_pb.Event) -> None:
+    def add(self, event: pb.Event) -> None:
         """Add the next event, raising DamagedLog if the log cannot be replayed."""
         if event.HasField("round_settled"):
             self._advance(event.round_settled.state_sequence)
@@ -130,7 +126,7 @@ class LogObserver:
             except Exception as error:  # a damaged event can raise any exception
                 raise replay_error(self._market.market_id, event, error) from error
 
-    def _observe_event(self, event: events_pb.Event, exclusions: dict[str, str | None]) -> None:
+    def _observe_event(self, event: pb.Event, exclusions: dict[str, str | None]) -> None:
         self._is_simulated |= event.market_opened.simulated
         answer = event.offer_answered
         if self._is_observed_offer(event):
@@ -140,21 +136,21 @@ class LogObserver:
             self._open_offers[offer.offer_id] = row
         elif answer.offer_id in self._open_offers:
             row = self._open_offers.pop(answer.offer_id)
-            row["outcome"] = value_name(courier_pb.OfferOutcome, answer.outcome)
+            row["outcome"] = value_name(pb.OfferOutcome, answer.outcome)
             row["answer_time"] = timestamp_us(event.time)
             self._offers.add(row)
 
-    def _observe_trip(self, event: events_pb.Event) -> None:
+    def _observe_trip(self, event: pb.Event) -> None:
         if event.HasField("job_completed") and self._is_in_window(event):
             job = queries.job(self._market, event.job_completed.job_id)
             self._trips[job.job_id] = _describe_trip(job)
         elif trip := self._trips.get(event.tip_added.job.job_id):
             trip["tip_minor_units"] = event.tip_added.job.money.tip_minor_units
 
-    def _is_in_window(self, event: events_pb.Event) -> bool:
+    def _is_in_window(self, event: pb.Event) -> bool:
         return self._window.start_us <= timestamp_us(event.time) <= self._window.end_us
 
-    def _is_observed_offer(self, event: events_pb.Event) -> bool:
+    def _is_observed_offer(self, event: pb.Event) -> bool:
         return event.HasField("offer_made") and self._is_in_window(event)
 
     def _observe_round(self) -> dict[str, str | None]:
@@ -174,9 +170,7 @@ class LogObserver:
         round_ = market.open_round(positions, timestamp_us(body.as_of), QuarantinedItems.from_round(body))
         return {} if round_ is None else self._record_candidates(round_, body, offers)
 
-    def _record_candidates(
-        self, round_: Round, body: events_pb.RoundSettled, offers: list[offer_pb.Offer]
-    ) -> dict[str, str | None]:
+    def _record_candidates(self, round_: Round, body: pb.RoundSettled, offers: list[pb.Offer]) -> dict[str, str | None]:
         market = self._market
         problem = round_.problem
         if not len(problem.jobs):  # only bookings, whose plan is expensive to rebuild
@@ -235,7 +229,7 @@ def observe_log_file(
     )
 
 
-def _describe_trip(job: job_pb.Job) -> Row:
+def _describe_trip(job: pb.Job) -> Row:
     pickup_us = timestamp_us(job.stops[FIRST].end_time)
     return {
         "job_id": job.job_id,
@@ -263,7 +257,7 @@ def _describe_candidates(market: Market, round_: Round, edges: Candidates) -> It
         yield row
 
 
-def _find_exclusion(offer: offer_pb.Offer) -> str | None:
+def _find_exclusion(offer: pb.Offer) -> str | None:
     """Return the reason to exclude an offer from all tests, or None."""
     if offer.assigned:
         return "hourly pay"
@@ -274,13 +268,13 @@ def _find_exclusion(offer: offer_pb.Offer) -> str | None:
     return BUNDLED if len(offer.jobs) > 1 else None
 
 
-def _describe_offer(market: Market, offer: offer_pb.Offer) -> Row:
+def _describe_offer(market: Market, offer: pb.Offer) -> Row:
     offered = offer.jobs[0]
     job = queries.jobs(market)[offered.job_id]
     client_id = compute_pseudonym(market.secret, job.client_id)
     lines = offered.pay.lines
 
-    tariff = [value_name(types_pb.JobKind, job.kind), job.pay_tariff_name, "flat" if is_flat(lines) else ""]
+    tariff = [value_name(pb.JobKind, job.kind), job.pay_tariff_name, "flat" if is_flat(lines) else ""]
     return {
         "offer_id": offer.offer_id,
         "job_id": job.job_id,
@@ -297,7 +291,7 @@ def _describe_offer(market: Market, offer: offer_pb.Offer) -> Row:
         "pickup_distance_metres": offer.pickup_distance_metres,
         "pickup_latitude": offered.pickup.position.latitude,
         "pickup_longitude": offered.pickup.position.longitude,
-        "vehicle": value_name(types_pb.VehicleType, queries.couriers(market)[offer.courier_id].profile.vehicle_type),
+        "vehicle": value_name(pb.VehicleType, queries.couriers(market)[offer.courier_id].profile.vehicle_type),
         "tariff": ", ".join(filter(None, tariff)),
         "policy_version": str(job.policy_version),
         "excluded": "agreed price" if job.has_agreed_fare else _find_exclusion(offer),

@@ -10,7 +10,7 @@ from dispatcher.log.sql import query
 from dispatcher.log.store import LogReader
 from dispatcher.measures import Window
 from geo.travel.roads.model import Roads, RoadTimes
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from services.audit.event_log import LogObserver
 from services.audit.observations import Observations
 from services.audit.results import Audit
@@ -41,11 +41,11 @@ async def observe_recent_offers(
 
 async def store_audit(log: LogReader, audit: Audit) -> None:
     """Save the built-in tests' results, replacing the market's previous ones. They contain no personal data."""
-    summary = transparency_pb.AuditSummary()
+    summary = pb.AuditSummary()
     summary.create_time.GetCurrentTime()
     for name in (test.name for test in AUDIT_TESTS):
         finding = audit.findings[name]
-        verdict = parse_enum_value(transparency_pb.AuditVerdict, finding.verdict.name)
+        verdict = parse_enum_value(pb.AuditVerdict, finding.verdict.name)
         summary.findings.add(test=name, verdict=verdict, effect=finding.effect, low=finding.low, high=finding.high)
 
     await log.database.execute(query("save_audit_summary"), log.market_id, summary.SerializeToString())

@@ -9,8 +9,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from dispatcher.core.errors import NotServed
-from gig.v1 import bus_pb2 as bus_pb
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.calls.worker import CourierConnection, MarketCalls, Outbox
 
@@ -68,7 +67,7 @@ class Bus(Protocol):
     def directory(self) -> Directory: ...
 
     @property
-    def processes(self) -> Sequence[bus_pb.Presence]:
+    def processes(self) -> Sequence[pb.Presence]:
         """Return the cluster's processes, or an empty sequence for a standalone server."""
 
     async def request(self, market_id: str, call: Call[Any]) -> bytes:
@@ -77,7 +76,7 @@ class Bus(Protocol):
     def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
         """Execute a server-streaming RPC. If a response is lost, the stream fails with NotServed."""
 
-    def connect(self, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox) -> CourierConnection:
+    def connect(self, market_id: str, call: Call[pb.Hello], outbox: Outbox) -> CourierConnection:
         """Open a courier's stream. If the worker is lost, the outbox is closed with NotServed."""
 
     def accepting(self, market_id: str) -> bool:
@@ -111,7 +110,7 @@ class MemoryBus:
     def __init__(self, is_ready: Callable[[str], bool] = lambda _market_id: True) -> None:
         self._is_ready = is_ready
         self.directory = Directory()
-        self.processes: Sequence[bus_pb.Presence] = ()
+        self.processes: Sequence[pb.Presence] = ()
         self._calls_by_market: dict[str, MarketCalls] = {}
         self._market_added = asyncio.Event()
 
@@ -121,7 +120,7 @@ class MemoryBus:
     def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
         return self._get_market_calls(market_id).stream(call)
 
-    def connect(self, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox) -> CourierConnection:
+    def connect(self, market_id: str, call: Call[pb.Hello], outbox: Outbox) -> CourierConnection:
         return self._get_market_calls(market_id).connect(call, outbox)
 
     def accepting(self, market_id: str) -> bool:

@@ -43,7 +43,7 @@ METHODS: Mapping[str, MethodDescriptor] = {
     get_method_path(method): method for service in SERVICES.values() for method in service.methods
 }
 
-_LATITUDES = get_field_rules(courier_pb.LocationBatch.DESCRIPTOR.fields_by_name["latitudes"])
+_LATITUDES = get_field_rules(pb.LocationBatch.DESCRIPTOR.fields_by_name["latitudes"])
 assert _LATITUDES is not None, "the contract limits the length of every list"
 # The maximum number of positions in a location batch.
 MAX_BATCH: int = _LATITUDES.repeated.max_items

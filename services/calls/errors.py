@@ -17,7 +17,7 @@ from google.rpc import error_details_pb2, status_pb2
 from dispatcher.core import errors
 from dispatcher.core.exhaustive import require_exhaustive
 from dispatcher.log.sql import DATABASE_ERRORS
-from gig.v1.job_service_pb2 import AddressCandidates
+from gig.v1 import pb
 from services.runtime.logs import redacted_traceback
 
 log = logging.getLogger(__name__)
@@ -96,7 +96,7 @@ def to_status(error: errors.DispatchError) -> status_pb2.Status:
     if isinstance(error, errors.InvalidField):
         details.append(_bad_request([(error.field, error.description)]))
     if isinstance(error, errors.UnclearAddress):
-        details.append(AddressCandidates(field=error.field, places=error.candidates))
+        details.append(pb.AddressCandidates(field=error.field, places=error.candidates))
     if isinstance(error, errors.MarketUnavailable):
         details.append(retry_after(RETRY_AFTER_S))
     if isinstance(error, errors.Exhausted | errors.TakenOver):

@@ -9,7 +9,7 @@ from google.protobuf.message import Message
 
 from dispatcher.core.messages import find_messages_with_paths, get_descriptor, get_enum_prefix
 from dispatcher.core.validation import Violation
-from gig.v1.operations_service_pb2 import Assignment, InterveneRequest
+from gig.v1 import pb
 
 
 class Kinds(NamedTuple):
@@ -27,7 +27,7 @@ class Kinds(NamedTuple):
 
 
 KINDS: Mapping[type[Message], Kinds] = {
-    InterveneRequest: Kinds(
+    pb.InterveneRequest: Kinds(
         selector="kind",
         common=("job_ids", "selection", "preview", "reason", "operator_id", "request_id"),
         details={
@@ -52,7 +52,9 @@ KINDS: Mapping[type[Message], Kinds] = {
             "TAKE_BACK_DELIVERY": ("correction.goods_place",),
         },
     ),
-    Assignment: Kinds(selector="mode", common=("courier_id", "accepted_violations"), details={"AGREED": ("evidence",)}),
+    pb.Assignment: Kinds(
+        selector="mode", common=("courier_id", "accepted_violations"), details={"AGREED": ("evidence",)}
+    ),
 }
 
 

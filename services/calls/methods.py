@@ -15,7 +15,7 @@ from google.protobuf.message_factory import GetMessageClass
 from dispatcher.core.exhaustive import require_exhaustive
 from dispatcher.core.messages import value_name
 from dispatcher.core.roles import Role
-from gig.v1 import options_pb2 as options_pb
+from gig.v1 import pb
 from services.calls.access import About, Rule
 from services.calls.contract import METHODS, get_method_path
 
@@ -35,8 +35,8 @@ class Method:
         self.descriptor = descriptor
         self.path = get_method_path(descriptor)
         self.request_class: type[Message] = GetMessageClass(descriptor.input_type)
-        self.access = _parse_rule(options[options_pb.access], self.path)
-        self.serving: options_pb.MethodServing = options[options_pb.serving]
+        self.access = _parse_rule(options[pb.access], self.path)
+        self.serving: pb.MethodServing = options[pb.serving]
 
         self.is_stream = descriptor.client_streaming or descriptor.server_streaming
         self.uses_capacity = not (self.is_stream or self.serving.finishes_work)
@@ -48,18 +48,18 @@ class Method:
         return self.serving.bulkhead
 
 
-def _parse_rule(access: options_pb.MethodAccess, path: str) -> Rule:
+def _parse_rule(access: pb.MethodAccess, path: str) -> Rule:
     return Rule(
         path,
         own={role: access.own_field or f"{role}_id" for role in _parse_roles(access.own)},
         looked_up=_parse_roles(access.looked_up),
         all=_parse_roles(access.any),
-        about=About[value_name(options_pb.About, access.about).upper()] if access.about else None,
+        about=About[value_name(pb.About, access.about).upper()] if access.about else None,
     )
 
 
 def _parse_roles(numbers: Iterable[int]) -> frozenset[Role]:
-    return frozenset(Role(value_name(options_pb.Role, number)) for number in numbers)
+    return frozenset(Role(value_name(pb.Role, number)) for number in numbers)
 
 
 METHOD_TABLE: Mapping[str, Method] = require_exhaustive(

@@ -20,7 +20,7 @@ from opentelemetry.trace import SpanKind, Status, StatusCode, Tracer, set_span_i
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
 from dispatcher.core.errors import DispatchError
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.calls import errors
 from services.calls.call import Call
 from services.calls.worker import CourierConnection, MarketCalls, Outbox
@@ -78,7 +78,7 @@ class TracedWorker:
                 async for response in responses:
                     yield response
 
-    def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> CourierConnection:
+    def connect(self, call: Call[pb.Hello], outbox: Outbox) -> CourierConnection:
         with self._span(call):
             return self._market_calls.connect(call, outbox)
 

@@ -13,22 +13,20 @@ from google.protobuf.message import Message
 from google.rpc import status_pb2
 
 from dispatcher.core.errors import DispatchError
-from gig.v1 import bus_pb2 as bus_pb
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import tracking_pb2 as tracking_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.calls.errors import FailedCall
 
 # The edge's internal methods and their request classes. They are not part of the public API.
 SESSION = "Edge/Session"
 TRACK = "Edge/Track"
-EDGE_REQUESTS: Mapping[str, type[Message]] = {SESSION: bus_pb.SessionRequest, TRACK: tracking_pb.TrackingRequest}
+EDGE_REQUESTS: Mapping[str, type[Message]] = {SESSION: pb.SessionRequest, TRACK: pb.TrackingRequest}
 
 
 class Outbox(Protocol):
     """The edge's end of a courier's stream. It queues messages for the courier and never blocks."""
 
-    def send(self, message: courier_pb.ConnectResponse) -> None:
+    def send(self, message: pb.ConnectResponse) -> None:
         """Queue a message. If the queue overflows, the stream is closed and the app can resume it."""
 
     def end(self, reason: DispatchError | FailedCall | None = None) -> None:
@@ -42,7 +40,7 @@ class ClosedOutbox:
     courier's session, until the next full garbage collection.
     """
 
-    def send(self, message: courier_pb.ConnectResponse) -> None:
+    def send(self, message: pb.ConnectResponse) -> None:
         """Do nothing."""
 
     def end(self, reason: DispatchError | FailedCall | None = None) -> None:
@@ -55,7 +53,7 @@ class CourierConnection(Protocol):
     async def welcome(self) -> None:
         """Send the courier's state, then the messages that the courier has missed."""
 
-    async def handle(self, message: courier_pb.ConnectRequest) -> None:
+    async def handle(self, message: pb.ConnectRequest) -> None:
         """Process a message and acknowledge it."""
 
     def refuse(self, number: int, status: status_pb2.Status) -> None:
@@ -77,5 +75,5 @@ class MarketCalls(Protocol):
     def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
         """Execute a server-streaming RPC."""
 
-    def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> CourierConnection:
+    def connect(self, call: Call[pb.Hello], outbox: Outbox) -> CourierConnection:
         """Open a courier's stream, taking over from any earlier connection by the same courier."""

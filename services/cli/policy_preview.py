@@ -9,7 +9,7 @@ from rich.table import Column, Table
 
 from dispatcher.core.formatting import format_choice
 from dispatcher.core.money import format_money
-from gig.v1.oversight_service_pb2 import KeptReason, PolicyPreview, RepricedAmount
+from gig.v1 import pb
 from services.cli.output import print_table
 
 COURIER_COLUMNS = ("courier", "pay before", "pay after", "change", "per hour before", "per hour after")
@@ -23,7 +23,7 @@ MAX_PRINTED = 5
 MIN_WORKED_S = 60
 
 
-def summarise_preview(preview: PolicyPreview, zone: tzinfo = UTC) -> list[tuple[str, str]]:
+def summarise_preview(preview: pb.PolicyPreview, zone: tzinfo = UTC) -> list[tuple[str, str]]:
     """Return the totals and their caveats as (label, text) rows."""
     unevaluated = (
         [("Not evaluated", ", ".join(preview.unevaluated_parameters))] if preview.unevaluated_parameters else []
@@ -33,7 +33,7 @@ def summarise_preview(preview: PolicyPreview, zone: tzinfo = UTC) -> list[tuple[
 
     pays = [courier.pay for courier in preview.couriers]
     losers = sum(pay.after < pay.before for pay in pays)
-    total = RepricedAmount(before=sum(pay.before for pay in pays), after=sum(pay.after for pay in pays))
+    total = pb.RepricedAmount(before=sum(pay.before for pay in pays), after=sum(pay.after for pay in pays))
     start, end = (f"{time.ToDatetime(zone):%Y-%m-%d %H:%M}" for time in (preview.start_time, preview.end_time))
     rows = [
         ("Period", f"{start} to {end} {zone}"),
@@ -45,14 +45,14 @@ def summarise_preview(preview: PolicyPreview, zone: tzinfo = UTC) -> list[tuple[
 
     rows.append(("Jobs repriced", f"{preview.repriced_jobs:,} of {preview.completed_jobs:,} completed"))
     if preview.kept:
-        counts = (f"{format_choice(KeptReason, kept.reason)}: {kept.count:,}" for kept in preview.kept)
+        counts = (f"{format_choice(pb.KeptReason, kept.reason)}: {kept.count:,}" for kept in preview.kept)
         rows.append(("Payments kept as posted", ", ".join(counts)))
     if preview.policy_changes:
         rows.append(("Policy changes", f"{preview.policy_changes} in this period; the baseline uses current prices"))
     return [*rows, *unevaluated, ("Assumption", ASSUMPTION)]
 
 
-def list_courier_rows(preview: PolicyPreview) -> list[tuple[str, ...]]:
+def list_courier_rows(preview: pb.PolicyPreview) -> list[tuple[str, ...]]:
     """Return a row of COURIER_COLUMNS for each courier, largest loss first."""
     rows = []
     for courier in preview.couriers:
@@ -66,7 +66,7 @@ def list_courier_rows(preview: PolicyPreview) -> list[tuple[str, ...]]:
 
 
 def print_preview(
-    preview: PolicyPreview, how_to_get_all: str, zone: tzinfo = UTC, name_of: Callable[[str], str] = str
+    preview: pb.PolicyPreview, how_to_get_all: str, zone: tzinfo = UTC, name_of: Callable[[str], str] = str
 ) -> None:
     """Print the summary and the largest losses and gains. ``name_of`` returns the label for a courier ID."""
     if preview.HasField("end_time") and not preview.couriers:
@@ -84,7 +84,7 @@ def print_preview(
         print_table(Table(COURIER_COLUMNS[0], *amounts, title="Largest changes in pay", caption=caption), named)
 
 
-def _format_amount(amount: RepricedAmount, currency: str) -> tuple[str, str, str]:
+def _format_amount(amount: pb.RepricedAmount, currency: str) -> tuple[str, str, str]:
     """Format the amount before, the amount after and the signed change."""
     change = amount.after - amount.before
     signed = ("+" if change > 0 else "") + format_money(change, currency)

@@ -16,7 +16,7 @@ from dispatcher.log.pay_tables import PayTableCheck, check_pay_tables
 from dispatcher.log.store import LogReader, LogStore, list_market_ids, open_pool
 from dispatcher.log.verification import LogVerifier, verify_log
 from dispatcher.policy.defaults import time_zone_after
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.cli.failures import warn
 from services.cli.output import show_progress
 from services.local.postgres import EmbeddedPostgres, EmbeddedPostgresError
@@ -24,7 +24,7 @@ from services.runtime.settings import Settings
 
 CONNECT_TIMEOUT_S = 10.0
 # Reads a stored log's events, either all of them or only those that a command needs.
-Read = Callable[[LogReader], AsyncIterator[events_pb.Event]]
+Read = Callable[[LogReader], AsyncIterator[pb.Event]]
 
 
 @contextmanager
@@ -112,7 +112,7 @@ async def verify_stored(settings: Settings, acknowledged: Iterable[Ack]) -> LogV
 
 
 async def check_stored_log(
-    store: LogStore, verifier: LogVerifier, on_event: Callable[[events_pb.Event], object] = lambda _event: None
+    store: LogStore, verifier: LogVerifier, on_event: Callable[[pb.Event], object] = lambda _event: None
 ) -> PayTableCheck:
     """Check a market's log with ``verifier`` and its pay projections in one pass. Return the projections' result."""
     async with check_pay_tables(store) as tables:
@@ -145,7 +145,7 @@ def format_log_name(source: Path | None, settings: Settings) -> str:
 
 async def read_log_events(
     source: Path | None, settings: Settings, label: str, read: Read = LogReader.read
-) -> AsyncIterator[events_pb.Event]:
+) -> AsyncIterator[pb.Event]:
     """Yield a log's events while showing a progress bar.
 
     Args:
@@ -171,7 +171,7 @@ async def read_log_events(
 
 
 async def apply_log(
-    apply: Callable[[events_pb.Event], None],
+    apply: Callable[[pb.Event], None],
     source: Path | None,
     settings: Settings,
     label: str,

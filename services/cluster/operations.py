@@ -8,7 +8,7 @@ from nats.aio.client import Client
 from nats.aio.msg import Msg
 
 from dispatcher.core.errors import NotFound, WrongState
-from gig.v1 import bus_pb2 as bus_pb
+from gig.v1 import pb
 from services.cluster.bus import subjects
 from services.cluster.bus.control import Record, send_command
 from services.cluster.bus.directory import open_operator_directory
@@ -21,12 +21,12 @@ from services.runtime.tasks import end_tasks, wait_for
 LISTEN_S = 2 * HEARTBEAT_INTERVAL_S + 0.2
 
 
-async def list_processes(connection: Client) -> list[bus_pb.Presence]:
+async def list_processes(connection: Client) -> list[pb.Presence]:
     """Return the latest heartbeat of each process, sorted by role and name."""
-    presences: dict[str, bus_pb.Presence] = {}
+    presences: dict[str, pb.Presence] = {}
 
     async def receive(message: Msg) -> None:
-        presence = bus_pb.Presence.FromString(message.data)
+        presence = pb.Presence.FromString(message.data)
         presences[presence.process_id] = presence
 
     subscription = await connection.subscribe(subjects.EVERYBODY, cb=receive)
@@ -36,7 +36,7 @@ async def list_processes(connection: Client) -> list[bus_pb.Presence]:
 
 
 # A market that is moving counts as served until its next worker takes over.
-SERVED_STATES = (bus_pb.MARKET_STATE_SERVING, bus_pb.MARKET_STATE_MOVING)
+SERVED_STATES = (pb.MARKET_STATE_SERVING, pb.MARKET_STATE_MOVING)
 
 
 async def list_known_markets(connection: Client) -> list[str]:
@@ -48,9 +48,9 @@ async def list_known_markets(connection: Client) -> list[str]:
     return sorted(directory.markets)
 
 
-def find_owners(presences: list[bus_pb.Presence]) -> dict[str, bus_pb.Presence]:
+def find_owners(presences: list[pb.Presence]) -> dict[str, pb.Presence]:
     """Return the worker that serves each market. If two workers claim a market, the higher epoch wins."""
-    by_market: dict[str, tuple[int, bus_pb.Presence]] = {}
+    by_market: dict[str, tuple[int, pb.Presence]] = {}
     for presence in presences:
         for status in presence.markets:
             claim = by_market.get(status.market_id)
@@ -60,14 +60,12 @@ def find_owners(presences: list[bus_pb.Presence]) -> dict[str, bus_pb.Presence]:
     return {market_id: presence for market_id, (_, presence) in sorted(by_market.items())}
 
 
-def find_standbys(presences: list[bus_pb.Presence], market_id: str) -> list[bus_pb.Presence]:
+def find_standbys(presences: list[pb.Presence], market_id: str) -> list[pb.Presence]:
     """Return a market's standby workers."""
     return [
         presence
         for presence in presences
-        if any(
-            status.market_id == market_id and status.state == bus_pb.MARKET_STATE_STANDBY for status in presence.markets
-        )
+        if any(status.market_id == market_id and status.state == pb.MARKET_STATE_STANDBY for status in presence.markets)
     ]
 
 

@@ -15,7 +15,7 @@ from prometheus_client.registry import Collector
 from dispatcher.core.errors import MarketHeld, StaleWriter
 from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import LogStore
-from gig.v1 import bus_pb2 as bus_pb
+from gig.v1 import pb
 from services.cluster.bus.nats_bus import NatsBus
 from services.cluster.bus.worker_side import MarketOnBus
 from services.runtime.logs import describe_failure, redact_error
@@ -32,8 +32,8 @@ DATABASE_RETRY_S = 0.2
 HOLD_BACK_S = 5.0
 
 
-def _format_state(state: bus_pb.MarketState.ValueType) -> str:
-    return bus_pb.MarketState.Name(state).removeprefix("MARKET_STATE_").lower()
+def _format_state(state: pb.MarketState.ValueType) -> str:
+    return pb.MarketState.Name(state).removeprefix("MARKET_STATE_").lower()
 
 
 class ReplicaMetrics(Collector):
@@ -44,7 +44,7 @@ class ReplicaMetrics(Collector):
         lags: Returns each standby replica's lag, in events.
     """
 
-    def __init__(self, presence: bus_pb.Presence, lags: Callable[[], Mapping[str, float]]) -> None:
+    def __init__(self, presence: pb.Presence, lags: Callable[[], Mapping[str, float]]) -> None:
         self._presence = presence
         self._lags = lags
 
@@ -57,7 +57,7 @@ class ReplicaMetrics(Collector):
         )
         for status in self._presence.markets:
             states.add_metric([status.market_id, _format_state(status.state)], 1)
-            if status.state == bus_pb.MARKET_STATE_SERVING:
+            if status.state == pb.MARKET_STATE_SERVING:
                 epochs.add_metric([status.market_id], status.epoch)
 
         lags = GaugeMetricFamily(
@@ -132,7 +132,7 @@ class Replica:
                 if self.serving:
                     await self._ended.wait()
 
-            self._bus.heartbeat.set_market(self.market_id, bus_pb.MARKET_STATE_UNSPECIFIED)
+            self._bus.heartbeat.set_market(self.market_id, pb.MARKET_STATE_UNSPECIFIED)
         finally:
             if self._standby_task is not None:
                 await end_tasks([self._standby_task])
@@ -237,12 +237,12 @@ class Replica:
 
     def _announce_loading(self) -> None:
         # Keep announcing GIVEN_UP for as long as possible: other workers may have to take the lock by force.
-        if self._bus.heartbeat.get_state(self.market_id) != bus_pb.MARKET_STATE_GIVEN_UP:
-            self._bus.heartbeat.set_market(self.market_id, bus_pb.MARKET_STATE_LOADING)
+        if self._bus.heartbeat.get_state(self.market_id) != pb.MARKET_STATE_GIVEN_UP:
+            self._bus.heartbeat.set_market(self.market_id, pb.MARKET_STATE_LOADING)
 
     def _announce_standby(self) -> None:
         self.settled.set()
-        self._bus.heartbeat.set_market(self.market_id, bus_pb.MARKET_STATE_STANDBY)
+        self._bus.heartbeat.set_market(self.market_id, pb.MARKET_STATE_STANDBY)
 
     async def _stand_by(self) -> None:
         """Follow the market's log until its lock is free, then start serving it."""

@@ -15,7 +15,7 @@ from nats.aio.msg import Msg
 
 from dispatcher.log.connecting import Connector, Timeline
 from dispatcher.log.store import open_pool
-from gig.v1 import bus_pb2 as bus_pb
+from gig.v1 import pb
 from services.cluster.bus import subjects
 from services.cluster.bus.control import Record
 from services.cluster.bus.nats_bus import NatsBus, join_cluster
@@ -133,13 +133,11 @@ class Worker:
     async def _pass_on(self, replica: Replica) -> None:
         """Hand over a market. If all other workers are still loading it, first give them a limited time to finish."""
         deadline_s = monotonic() + SUCCESSOR_LIMIT_S
-        while monotonic() < deadline_s and self._get_states_elsewhere(replica.market_id) == {
-            bus_pb.MARKET_STATE_LOADING
-        }:
+        while monotonic() < deadline_s and self._get_states_elsewhere(replica.market_id) == {pb.MARKET_STATE_LOADING}:
             await asyncio.sleep(CHECK_EVERY_S)
         await replica.hand_over()
 
-    def _get_states_elsewhere(self, market_id: str) -> set[bus_pb.MarketState.ValueType]:
+    def _get_states_elsewhere(self, market_id: str) -> set[pb.MarketState.ValueType]:
         """Return the market's states on all other workers, excluding those that are draining."""
         others = (other for other in self._others.present.values() if not other.draining)
         return {status.state for other in others for status in other.markets if status.market_id == market_id}
@@ -148,7 +146,7 @@ class Worker:
 
     async def _note_worker(self, message: Msg) -> None:
         """Record which markets another worker is serving or has given up, according to its heartbeat."""
-        presence = bus_pb.Presence.FromString(message.data)
+        presence = pb.Presence.FromString(message.data)
         if presence.process_id == self._worker_id:
             return
 
@@ -165,14 +163,14 @@ class Worker:
 
             self._database.note_timeline(their_timeline)
             self._markets.known_end(status.market_id).note(status.epoch, status.sequence)
-            if status.state == bus_pb.MARKET_STATE_SERVING:
+            if status.state == pb.MARKET_STATE_SERVING:
                 replica.note_served(status.epoch)
                 if uses_other_database and not replica.serving:
                     replica.hold_back()  # the lock in this worker's database would not keep the other worker out
                     if self._elsewhere.get(status.market_id) != presence.process_id:
                         log.warning(OTHER_DATABASE, status.market_id, presence.process_id)
                     self._elsewhere[status.market_id] = presence.process_id
-            elif status.state == bus_pb.MARKET_STATE_GIVEN_UP:
+            elif status.state == pb.MARKET_STATE_GIVEN_UP:
                 replica.note_given_up(status.epoch)
 
     async def _announce_progress(self) -> None:

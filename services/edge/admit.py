@@ -23,8 +23,7 @@ from dispatcher.core.roles import Role
 from dispatcher.core.validation import find_message_violations, is_column_value_path
 from dispatcher.core.validation.rules import find_required_fields
 from dispatcher.languages import ENGLISH, choose_language_code
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1.types_pb2 import Place
+from gig.v1 import pb
 from services.calls import errors
 from services.calls.call import Call
 from services.calls.caller import AUTHORIZATION, MARKET, ME, PERSON_ID, ROLE, Caller
@@ -210,11 +209,11 @@ class AdmissionControl:
         check_role(method, caller)
         self.limits.charge_calls(caller)
 
-    def admit_hello(self, method: Method, caller: Caller, origin: Origin, data: bytes) -> Call[courier_pb.Hello]:
+    def admit_hello(self, method: Method, caller: Caller, origin: Origin, data: bytes) -> Call[pb.Hello]:
         """Admit the first message on a courier's stream. Raise InvalidField if it is not a hello."""
         self.limits.charge_calls(caller, len(data) // BYTES_PER_CALL)
 
-        message = decode(courier_pb.ConnectRequest, data)
+        message = decode(pb.ConnectRequest, data)
         if message is None or not message.HasField("hello"):
             raise InvalidField("hello", "must be the first message")
 
@@ -311,7 +310,7 @@ def _find_id_fields(descriptor: Any) -> tuple[str, ...]:
 def _count_addresses(request: Message) -> int:
     """Count the places that need geocoding. Raise InvalidRequest if a place has neither a position nor an address."""
     places = [
-        (path, place) for path, place in find_messages_with_paths(request, Place) if not place.HasField("position")
+        (path, place) for path, place in find_messages_with_paths(request, pb.Place) if not place.HasField("position")
     ]
     missing = [
         (f"{path}.position", "is required, unless address is set") for path, place in places if not place.address
@@ -363,7 +362,7 @@ def validate_to_status(request: Message) -> status_pb2.Status | None:
     return errors.invalid_argument(violations) if violations else None
 
 
-def count_positions(batch: courier_pb.LocationBatch) -> int:
+def count_positions(batch: pb.LocationBatch) -> int:
     """Return the number of positions to charge for: the batch's longest column length, clamped to [1, MAX_BATCH]."""
     length = max(len(batch.latitudes), len(batch.longitudes), len(batch.offsets_ms), len(batch.accuracies_metres))
     return min(max(length, 1), MAX_BATCH)

@@ -14,7 +14,7 @@ from aiohttp import web
 
 from dispatcher.core.errors import NotAllowed
 from dispatcher.core.roles import Role
-from gig.v1 import bus_pb2 as bus_pb
+from gig.v1 import pb
 from services.calls import access
 from services.calls.tracing import add_tracing
 from services.edge.admit import AdmissionControl
@@ -59,7 +59,7 @@ def allow_origins(app: web.Application, origins: Sequence[str], paths: Collectio
 SERVER = "server"
 
 
-def list_targets(processes: Sequence[bus_pb.Presence], request: web.Request) -> list[dict[str, Any]]:
+def list_targets(processes: Sequence[pb.Presence], request: web.Request) -> list[dict[str, Any]]:
     """Return a scrape target, with its address and labels, for each process.
 
     For a standalone server, ``processes`` is empty and the server lists itself at the request's host.

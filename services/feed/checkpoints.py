@@ -18,7 +18,7 @@ from nats.js.kv import KeyValue
 from dispatcher.core.times import timestamp_us
 from dispatcher.log.feed_events import DEFAULT_DECIMALS, get_feed_decimals
 from dispatcher.log.store import LogReader
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.cluster.bus.subjects import escape_market_id
 from services.feed import streams
 from services.feed.messages import parse_branch, parse_event
@@ -54,7 +54,7 @@ class Checkpoint:
     branch: int = 0
     epoch: int = 0
 
-    def matches_first(self, events: Sequence[events_pb.Event]) -> bool:
+    def matches_first(self, events: Sequence[pb.Event]) -> bool:
         """Return whether ``events`` starts with the last published event. Timestamps survive erasure and retention."""
         if not events:
             return False
@@ -105,7 +105,7 @@ class Checkpoints:
         event = parse_event(headers, message.data or b"")
         return Checkpoint(event.sequence, timestamp_us(event.time), branch=parse_branch(headers))
 
-    async def events(self, market_id: str) -> AsyncIterator[list[events_pb.Event]]:
+    async def events(self, market_id: str) -> AsyncIterator[list[pb.Event]]:
         """Yield the market's events from the stream, in batches."""
         subject = streams.event_subject(market_id, streams.ANY)
         async for messages in read_stored_messages(self._context, streams.EVENTS, subject):

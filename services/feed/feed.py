@@ -22,7 +22,7 @@ from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.log.feed_events import FeedRedaction, get_feed_decimals
 from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import LogReader, fetch_log_ends
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.feed.checkpoints import Checkpoint, Checkpoints, find_resume_point
 from services.feed.messages import Format, Message, build_feed_message
 from services.feed.metrics import FeedMetrics
@@ -166,7 +166,7 @@ class MarketFeed:
                 return bytes(secret)
         raise FeedError("the market has no secret yet: restart its server or worker to generate one")
 
-    def _build_message(self, event: events_pb.Event, redaction: FeedRedaction) -> Message:
+    def _build_message(self, event: pb.Event, redaction: FeedRedaction) -> Message:
         if event.HasField("policy_set"):
             redaction.decimals = get_feed_decimals(event.policy_set.policy)
 

@@ -23,7 +23,7 @@ from dispatcher.core.events import EVENT_KINDS, Subject, get_event_job_ids, get_
 from dispatcher.core.ids import SEPARATOR
 from dispatcher.languages.reasons import copy_with_sentences
 from dispatcher.log.feed_events import as_json
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.feed import streams
 from services.feed.streams import ConsumerLost, FeedError, event_subject, follow_messages, parse_subject_market
 
@@ -52,9 +52,7 @@ class Message:
     headers: dict[str, str] = field(default_factory=dict)
 
 
-def build_feed_message(
-    market_id: str, event: events_pb.Event, form: Format, max_bytes: int, branch: int = 0
-) -> Message:
+def build_feed_message(market_id: str, event: pb.Event, form: Format, max_bytes: int, branch: int = 0) -> Message:
     """Build the message for a redacted event, omitting its content if the message would exceed ``max_bytes``."""
     kind = event.WhichOneof("body") or ""
     headers = {MESSAGE_ID: message_id(market_id, event.sequence, branch), CONTENT_TYPE: CONTENT_TYPES[form]}
@@ -92,16 +90,16 @@ def body_to_json(subject: str, headers: Mapping[str, str], body: bytes) -> bytes
     """Return a message body as JSON, converting it from protobuf if necessary."""
     if headers[CONTENT_TYPE] == CONTENT_TYPES["json"]:
         return body
-    return _encode(parse_subject_market(subject), events_pb.Event.FromString(body), "json")
+    return _encode(parse_subject_market(subject), pb.Event.FromString(body), "json")
 
 
-def parse_event(headers: Mapping[str, str], body: bytes) -> events_pb.Event:
+def parse_event(headers: Mapping[str, str], body: bytes) -> pb.Event:
     """Decode the event in a message."""
     if headers[CONTENT_TYPE] == CONTENT_TYPES["protobuf"]:
-        return events_pb.Event.FromString(body)
+        return pb.Event.FromString(body)
 
     data = json.loads(body)
-    event = events_pb.Event(sequence=data["sequence"])
+    event = pb.Event(sequence=data["sequence"])
     event.time.FromJsonString(data["timestamp"])
 
     content = getattr(event, data["type"])
@@ -110,13 +108,13 @@ def parse_event(headers: Mapping[str, str], body: bytes) -> events_pb.Event:
     return event
 
 
-def _encode(market_id: str, event: events_pb.Event, form: Format) -> bytes:
+def _encode(market_id: str, event: pb.Event, form: Format) -> bytes:
     if form == "protobuf":
         return copy_with_sentences(event).SerializeToString()
     return as_json(market_id, event)
 
 
-def _find_job_ids(event: events_pb.Event) -> list[str]:
+def _find_job_ids(event: pb.Event) -> list[str]:
     """Return the distinct IDs of the jobs that an event concerns."""
     if jobs := get_event_job_ids(event):
         return [*dict.fromkeys(jobs)]

@@ -16,9 +16,7 @@ from dispatcher.market.state.positions import Phones
 from geo.positions.live_index import LiveIndex, PositionUpdates
 from geo.positions.presence import Sightings
 from geo.units import Ints, from_e7
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.ingest.device_clocks import DeviceClocks
 from services.ingest.intake import LocationIntake, PositionTrail
 from services.ingest.validation import NOTICE_AFTER, RefusalNotices
@@ -34,7 +32,7 @@ class ClockReading:
     received_ms: int
 
     @classmethod
-    def from_message(cls, message: courier_pb.Hello | courier_pb.GoOnline, received_us: int) -> ClockReading | None:
+    def from_message(cls, message: pb.Hello | pb.GoOnline, received_us: int) -> ClockReading | None:
         """Return the message's clock reading, or None if ``client_time`` is not set."""
         if not message.HasField("client_time"):
             return None
@@ -60,7 +58,7 @@ class Positions:
         market: Callable[[], Market],
         clock: MarketClock,
         failures: Failures,
-        notify: Callable[[str, courier_pb.Notice], None],
+        notify: Callable[[str, pb.Notice], None],
         renew_grace: Callable[[str], None],
         is_in_grace: Callable[[str], bool],
         subscriptions: Callable[[str], Sized],
@@ -180,19 +178,19 @@ class Positions:
         online = queries.online_couriers(self._market())
         return frozenset((*self.find_stale(online, now_us).tolist(), *self.find_unreachable(online, now_us)))
 
-    def get_live_position(self, courier_id: str) -> courier_pb.LivePosition | None:
+    def get_live_position(self, courier_id: str) -> pb.LivePosition | None:
         """Return a courier's latest position and its age, or None if they are offline or have no position."""
         market = self._market()
         now = self._clock.now()
         courier = queries.couriers(market).get(courier_id)
         position = self.seen(courier_id)
-        if courier is None or position is None or courier.state == courier_pb.COURIER_STATE_OFFLINE:
+        if courier is None or position is None or courier.state == pb.COURIER_STATE_OFFLINE:
             return None
 
         age_us = max(now - position.time_us, 0)
         numbers = queries.courier_numbers(market, [courier_id])
-        return courier_pb.LivePosition(
-            position=types_pb.Position(latitude=position.latitude, longitude=position.longitude),
+        return pb.LivePosition(
+            position=pb.Position(latitude=position.latitude, longitude=position.longitude),
             time=timestamp(now - age_us),
             age=duration(age_us),
             stale=bool(self.find_stale(numbers, now).size),
@@ -221,7 +219,7 @@ class Positions:
         number = queries.numbers_by_id(self._market()).get(courier_id)
         return self.clocks.offset_ms(number) * 1000 if number is not None else 0
 
-    def courier_view(self, courier_id: str) -> courier_pb.Courier:
+    def courier_view(self, courier_id: str) -> pb.Courier:
         """Return a copy of a courier's record with the current estimate of their device's clock offset."""
         market = self._market()
         courier = market.courier_view(courier_id)
@@ -238,7 +236,7 @@ class Positions:
             self.clocks.expect_another_device(number)
             self._wake()
 
-    def add_courier(self, body: events_pb.CourierOnline) -> None:
+    def add_courier(self, body: pb.CourierOnline) -> None:
         """Record the position of a courier who has just come online. Errors are reported rather than raised."""
         now_ms = self._clock.now() // 1000
         self._grow()
@@ -283,9 +281,7 @@ class Positions:
     def clocks_to_log(self) -> list[Command]:
         """Return the commands that record updated device clock estimates in the log."""
         return [
-            Command(
-                events_pb.CourierClockEstimated(courier_id=self._courier_id(number), offset=duration(offset_ms * 1000))
-            )
+            Command(pb.CourierClockEstimated(courier_id=self._courier_id(number), offset=duration(offset_ms * 1000)))
             for number, offset_ms in self.clocks.take_due(self._clock.now() // 1000)
         ]
 

@@ -12,7 +12,7 @@ from dispatcher.core.messages import value_names
 from dispatcher.core.times import duration
 from geo.positions.live_index import MAX_CLOCK_SKEW_MS, MAX_UPDATE_AGE_MS, PositionUpdates, has_impossible_position
 from geo.units import Floats, Ints
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.calls.contract import MAX_BATCH
 
 # --- Invalid positions
@@ -27,15 +27,15 @@ MAX_IN_WORDS = 10
 # Less accurate fixes typically come from cell towers, or from a phone with precise location turned off.
 MAX_ACCURACY_M = 500
 
-IMPOSSIBLE = courier_pb.POSITION_FAULT_IMPOSSIBLE
-OFFSET = courier_pb.POSITION_FAULT_OFFSET
-TOO_OLD = courier_pb.POSITION_FAULT_TOO_OLD
-FUTURE = courier_pb.POSITION_FAULT_FUTURE
-INACCURATE = courier_pb.POSITION_FAULT_INACCURATE
-INVALID = courier_pb.POSITION_FAULT_INVALID
-ZERO = courier_pb.POSITION_FAULT_ZERO
+IMPOSSIBLE = pb.POSITION_FAULT_IMPOSSIBLE
+OFFSET = pb.POSITION_FAULT_OFFSET
+TOO_OLD = pb.POSITION_FAULT_TOO_OLD
+FUTURE = pb.POSITION_FAULT_FUTURE
+INACCURATE = pb.POSITION_FAULT_INACCURATE
+INVALID = pb.POSITION_FAULT_INVALID
+ZERO = pb.POSITION_FAULT_ZERO
 # Fault names, used in metric labels and elsewhere.
-REASONS = {value: name for value, name in value_names(courier_pb.PositionFault).items() if value}
+REASONS = {value: name for value, name in value_names(pb.PositionFault).items() if value}
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,15 +53,15 @@ class BatchRefusal:
     fields: list[tuple[str, str]]
     indices: Mapping[int, list[int]] = field(default_factory=dict)
 
-    def positions(self) -> list[courier_pb.RefusedPositions]:
+    def positions(self) -> list[pb.RefusedPositions]:
         """Return the rejected positions as protobuf messages, one per kind of fault."""
         return [
-            courier_pb.RefusedPositions(fault=courier_pb.PositionFault.ValueType(violation), indices=rows)
+            pb.RefusedPositions(fault=pb.PositionFault.ValueType(violation), indices=rows)
             for violation, rows in self.indices.items()
         ]
 
 
-def find_shape_violation(batch: courier_pb.LocationBatch) -> tuple[str, str] | None:
+def find_shape_violation(batch: pb.LocationBatch) -> tuple[str, str] | None:
     """Return (field path, description) if a column has the wrong length or a time is out of range, otherwise None."""
     count = len(batch.latitudes)
     if not 1 <= count <= MAX_BATCH:
@@ -109,7 +109,7 @@ def find_unusable(updates: PositionUpdates, accuracies_m: Floats, *, is_planar: 
     return faults
 
 
-def build_refusal(batch: courier_pb.LocationBatch, violations: Ints, times_ms: Ints, received_ms: int) -> BatchRefusal:
+def build_refusal(batch: pb.LocationBatch, violations: Ints, times_ms: Ints, received_ms: int) -> BatchRefusal:
     """Build the refusal that describes a batch's invalid positions.
 
     Args:
@@ -142,7 +142,7 @@ def build_refusal(batch: courier_pb.LocationBatch, violations: Ints, times_ms: I
     return BatchRefusal(accepted, fields, by_violation)
 
 
-def _describe_violation(batch: courier_pb.LocationBatch, index: int, violation: int, ahead_s: float) -> tuple[str, str]:
+def _describe_violation(batch: pb.LocationBatch, index: int, violation: int, ahead_s: float) -> tuple[str, str]:
     if violation == IMPOSSIBLE and not abs(batch.latitudes[index]) <= 90:
         return f"locations.latitudes[{index}]", "must be a number from -90 to 90"
     if violation == IMPOSSIBLE:
@@ -179,7 +179,7 @@ _CAUSES = {
     "zero": "latitude and longitude are both 0",
 }
 
-Notify = Callable[[int, courier_pb.Notice], None]
+Notify = Callable[[int, pb.Notice], None]
 
 
 @dataclass(slots=True)
@@ -226,7 +226,7 @@ class RefusalNotices:
             streak.reasons.clear()
 
 
-def build_notice(batches: int, reasons: Mapping[str, int], offset_ms: int | None) -> courier_pb.Notice:
+def build_notice(batches: int, reasons: Mapping[str, int], offset_ms: int | None) -> pb.Notice:
     """Build a notice that tells the courier how many positions were discarded, why, and how to fix the problem."""
     main_reason = max(reasons, key=lambda reason: reasons[reason])
     causes = "; ".join(f"{count} because {_CAUSES[reason]}" for reason, count in sorted(reasons.items()))
@@ -237,10 +237,10 @@ def build_notice(batches: int, reasons: Mapping[str, int], offset_ms: int | None
     else:
         remedy = "Update the app, or report the problem to its developer."
 
-    device = courier_pb.DeviceNotice(
-        trouble=courier_pb.DEVICE_TROUBLE_POSITIONS_REFUSED,
-        unused=[courier_pb.UnusedPositions(reason=reason, count=count) for reason, count in sorted(reasons.items())],
+    device = pb.DeviceNotice(
+        trouble=pb.DEVICE_TROUBLE_POSITIONS_REFUSED,
+        unused=[pb.UnusedPositions(reason=reason, count=count) for reason, count in sorted(reasons.items())],
         clock_offset=duration(offset_ms * 1000) if offset_ms is not None else None,
     )
     text = f"Positions in your last {batches} location batches were not used: {causes}. {remedy}"
-    return courier_pb.Notice(text=text, device=device)
+    return pb.Notice(text=text, device=device)

@@ -33,7 +33,7 @@ from grafana_foundation_sdk.models.dashboard import (
 from grafana_foundation_sdk.models.prometheus import PromQueryFormat
 
 from dispatcher.core.money import DIGITS
-from gig.v1.transparency_service_pb2 import AUDIT_VERDICT_FOUND, AUDIT_VERDICT_NOT_FOUND, AUDIT_VERDICT_TOO_LITTLE_DATA
+from gig.v1 import pb
 from services.metrics.audit_tests import AuditTest
 from services.metrics.boards.parts import (
     LABEL_WORDS,
@@ -58,9 +58,9 @@ CHART_HEIGHT = 6
 # The columns of the alert table, in order, keyed by label.
 ALERT_COLUMNS = {"alertname": "Alert", "severity": "Severity", "market": "Market", "process": "Process"}
 VERDICTS = {
-    str(AUDIT_VERDICT_FOUND): ValueMappingResult("Found", BAD),
-    str(AUDIT_VERDICT_NOT_FOUND): ValueMappingResult("Not found", NEUTRAL),
-    str(AUDIT_VERDICT_TOO_LITTLE_DATA): ValueMappingResult("Not enough data", NEUTRAL),
+    str(pb.AUDIT_VERDICT_FOUND): ValueMappingResult("Found", BAD),
+    str(pb.AUDIT_VERDICT_NOT_FOUND): ValueMappingResult("Not found", NEUTRAL),
+    str(pb.AUDIT_VERDICT_TOO_LITTLE_DATA): ValueMappingResult("Not enough data", NEUTRAL),
 }
 AUDIT_AGE = number(
     "Audit age",
@@ -111,7 +111,7 @@ def _build_number(panel: Panel) -> stat.Panel:
 def _build_audit_tile(tile: AuditTest) -> stat.Panel:
     """Build a tile with a test's verdict, effect and interval, or an upper bound if no effect was found."""
     verdict = current("gig_audit_verdict", f'test="{tile.name}"')
-    not_found = f"{verdict} == {AUDIT_VERDICT_NOT_FOUND}"
+    not_found = f"{verdict} == {pb.AUDIT_VERDICT_NOT_FOUND}"
     estimate, low, high = (
         current("gig_audit_effect", f'test="{tile.name}", bound="{bound}"') for bound in ("estimate", "low", "high")
     )

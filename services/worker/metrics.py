@@ -15,8 +15,7 @@ from dispatcher.core.messages import value_names
 from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.market import queries
 from dispatcher.market.queries.tracking import traffic_factors
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.types_pb2 import VehicleType
+from gig.v1 import pb
 from services.ingest.intake import JUMP, STALE
 from services.worker.attention.items import count_items
 from services.worker.dispatch.loops import Dispatch
@@ -156,7 +155,7 @@ def _read_prices(market: ScrapedMarket) -> Mapping[str, float]:
     routes = market.host.runtime.routes
     if routes.router is None:
         return {}
-    return {name: routes.prices[source] for source, name in value_names(job_pb.TripSource).items() if source}
+    return {name: routes.prices[source] for source, name in value_names(pb.TripSource).items() if source}
 
 
 def _single_value(read: Callable[[MarketHost], float]) -> Read:
@@ -166,7 +165,7 @@ def _single_value(read: Callable[[MarketHost], float]) -> Read:
 
 def _read_traffic_factors(market: ScrapedMarket) -> dict[str, float]:
     factors = traffic_factors(market.host.market, market.host.runtime.clock.now())
-    return {value_names(VehicleType)[vehicle_type]: factor for vehicle_type, factor in factors.items()}
+    return {value_names(pb.VehicleType)[vehicle_type]: factor for vehicle_type, factor in factors.items()}
 
 
 FAMILIES = (

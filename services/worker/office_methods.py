@@ -11,7 +11,7 @@ import grpc
 
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import find_messages_with_paths
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.calls.contract import METHODS
 from services.calls.errors import FailedCall, with_reason
@@ -69,10 +69,10 @@ class Handlers(Protocol):
 OpenHandlers = Callable[[asyncpg.Pool, str], Handlers]
 
 
-def find_places_to_geocode(call: Call[Any]) -> list[tuple[str, types_pb.Place]]:
+def find_places_to_geocode(call: Call[Any]) -> list[tuple[str, pb.Place]]:
     """Return (field path, place) for each place with only an address. Other places' addresses become their labels."""
     places = []
-    for path, place in find_messages_with_paths(call.request, types_pb.Place):
+    for path, place in find_messages_with_paths(call.request, pb.Place):
         if place.address and place.HasField("position"):
             place.label = place.label or place.address
             place.ClearField("address")

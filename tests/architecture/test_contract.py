@@ -7,8 +7,7 @@ from pathlib import Path
 
 from dispatcher.core.messages import load_comments
 from dispatcher.core.roles import Role
-from gig.v1.courier_service_pb2 import Hello
-from gig.v1.events_pb2 import Event
+from gig.v1 import pb
 from services.calls.contract import METHODS
 from services.calls.methods import METHOD_TABLE
 
@@ -22,7 +21,7 @@ def test_each_method_says_what_it_does() -> None:
 def test_no_log_and_no_app_needs_a_file_that_the_check_for_breaking_changes_leaves_out() -> None:
     (excluded,) = re.findall(r"--exclude-path (\S+)", (ROOT / "Makefile").read_text())
     services = {method.containing_service for method in METHODS.values()}
-    files = [Event.DESCRIPTOR.file, *(service.file for service in services if service.name != "PageService")]
+    files = [pb.Event.DESCRIPTOR.file, *(service.file for service in services if service.name != "PageService")]
 
     while files:
         file = files.pop()
@@ -32,7 +31,7 @@ def test_no_log_and_no_app_needs_a_file_that_the_check_for_breaking_changes_leav
 
 def test_a_role_that_must_name_itself_has_a_field_for_it() -> None:
     for path, method in METHOD_TABLE.items():
-        request = Hello.DESCRIPTOR if path == "CourierService/Connect" else method.descriptor.input_type
+        request = pb.Hello.DESCRIPTOR if path == "CourierService/Connect" else method.descriptor.input_type
         assert method.access.subjects <= set(request.fields_by_name), path
 
 

@@ -18,7 +18,7 @@ from dispatcher.core import errors, events, exhaustive
 from dispatcher.core.events import EVENT_KINDS, Use
 from dispatcher.core.exhaustive import IncompleteTable
 from dispatcher.market.state.rules import RULES
-from gig.v1.operations_service_pb2 import ResumeIntakeRequest
+from gig.v1 import pb
 from matching.filters import registry
 from services.calls import contract
 from tests.support.sources import import_again
@@ -156,6 +156,6 @@ def test_a_new_name_without_an_entry_stops_the_import(source, attribute, value, 
 
 
 def test_a_method_without_a_rule_or_a_function_stops_the_import(monkeypatch) -> None:
-    monkeypatch.delitem(RULES, ResumeIntakeRequest)
+    monkeypatch.delitem(RULES, pb.ResumeIntakeRequest)
     with pytest.raises(IncompleteTable, match="OperationsService/ResumeIntake"):
         import_again("services.worker.market_supervisor", monkeypatch)

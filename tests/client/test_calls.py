@@ -29,8 +29,7 @@ from gig.client import (
 from gig.client.connection import PAGE_SIZE, get_method
 from gig.client.errors import CallError, parse_error_status, parse_rpc_error
 from gig.client.retries import Attempts
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import pb
 from services.calls import errors
 from services.calls.contract import METHODS
 from tests.support.clients import HERE, THERE, absent_server
@@ -147,11 +146,11 @@ def test_an_address_with_a_scheme_is_explained() -> None:
 async def test_a_watched_job_continues_after_a_lost_connection_without_repetitions(rider, wire) -> None:
     job = await rider.place(ride(HERE, THERE))
     updates = rider.watch(job)
-    assert (await anext(updates)).state == job_pb.JOB_STATE_QUEUED
+    assert (await anext(updates)).state == pb.JOB_STATE_QUEUED
     wire.drop()
     following = asyncio.create_task(anext(updates))
     await rider.cancel(job)
-    assert (await following).state == job_pb.JOB_STATE_CANCELLED
+    assert (await following).state == pb.JOB_STATE_CANCELLED
     with pytest.raises(StopAsyncIteration):
         await anext(updates)
 
@@ -174,31 +173,31 @@ async def test_a_watched_job_continues_after_a_time_without_answers(wire) -> Non
         await silent.wait()
         wire.heal()
         await rider.cancel(job)
-        assert (await following).state == job_pb.JOB_STATE_CANCELLED
+        assert (await following).state == pb.JOB_STATE_CANCELLED
 
 
 async def test_a_rider_sees_the_availability_before_an_order(rider) -> None:
-    assert (await rider.availability(HERE)).couriers == job_service_pb.COURIER_SUPPLY_NONE
+    assert (await rider.availability(HERE)).couriers == pb.COURIER_SUPPLY_NONE
 
 
 async def test_lists_hold_all_pages(rider) -> None:
     placed = [await rider.place(ride(HERE, THERE)) for _ in range(PAGE_SIZE + 1)]
     assert [job.job_id async for job in rider.jobs()] == [job.job_id for job in reversed(placed)]
-    assert [job async for job in rider.jobs(job_pb.JOB_STATE_COMPLETED)] == []
+    assert [job async for job in rider.jobs(pb.JOB_STATE_COMPLETED)] == []
 
 
 async def test_clients_without_an_event_loop_do_the_same(wire) -> None:
-    def program() -> list[job_pb.JobState.ValueType]:
+    def program() -> list[pb.JobState.ValueType]:
         with RiderClient(wire.target, "ann", WALLET.token("client", "ann")) as rider:
             job = rider.place(ride(HERE, THERE))
             states = []
             for update in rider.watch(job):
                 states.append(update.state)
-                if update.state == job_pb.JOB_STATE_QUEUED:
+                if update.state == pb.JOB_STATE_QUEUED:
                     rider.cancel(job)
             return states
 
-    assert await asyncio.to_thread(program) == [job_pb.JOB_STATE_QUEUED, job_pb.JOB_STATE_CANCELLED]
+    assert await asyncio.to_thread(program) == [pb.JOB_STATE_QUEUED, pb.JOB_STATE_CANCELLED]
 
 
 async def test_a_client_can_be_made_before_the_event_loop_starts(wire) -> None:
@@ -221,12 +220,12 @@ def test_a_blocking_client_has_each_method_of_its_client_for_asyncio(name: str) 
 
 
 async def test_any_request_finds_its_method_and_stays_as_it_is(rider) -> None:
-    request = job_service_pb.PlaceJobRequest(spec=ride(HERE, THERE))
+    request = pb.PlaceJobRequest(spec=ride(HERE, THERE))
     first, second = [(await rider.call(request)).job for _ in range(2)]
     assert (first.client_id, first.job_id != second.job_id) == ("ann", True)
-    assert request == job_service_pb.PlaceJobRequest(spec=ride(HERE, THERE))
+    assert request == pb.PlaceJobRequest(spec=ride(HERE, THERE))
     with pytest.raises(TypeError, match="use stream"):
-        await rider.call(job_service_pb.WatchJobRequest(job_id=first.job_id))
+        await rider.call(pb.WatchJobRequest(job_id=first.job_id))
     with pytest.raises(TypeError, match="Job is not an RPC request message"):
         await rider.call(first)
 

@@ -27,8 +27,7 @@ from gig.client import (
     ride,
 )
 from gig.client.courier_session import CourierSession
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from services.ingest import backpressure
 from services.worker.host import wrong_codes
 from services.worker.streams import sessions
@@ -45,7 +44,7 @@ async def accepted_job(market, rider, courier, events, spec=None) -> Job:
     job = await rider.place(spec or ride(HERE, THERE))
     await market.round()
     await courier.accept(await next_of(events, Offer))
-    return await next_of(events, Job, job_id=job.job_id, state=job_pb.JOB_STATE_ASSIGNED)
+    return await next_of(events, Job, job_id=job.job_id, state=pb.JOB_STATE_ASSIGNED)
 
 
 async def test_a_job_is_offered_done_and_paid(market, rider, courier) -> None:
@@ -58,7 +57,7 @@ async def test_a_job_is_offered_done_and_paid(market, rider, courier) -> None:
     assert (await rider.proof(job)).content == PHOTO
     await courier.complete(job)
     await courier.flush()
-    assert [update.state async for update in rider.watch(job)] == [job_pb.JOB_STATE_COMPLETED]
+    assert [update.state async for update in rider.watch(job)] == [pb.JOB_STATE_COMPLETED]
     statement = await courier.statement(job=job)
     assert statement.total.minor_units == job.pay.total.minor_units > 0
     assert [decision.decision_id async for decision in courier.decisions()][-1:] == [job.offer_id]
@@ -70,11 +69,11 @@ async def test_a_rider_changes_the_destination_and_the_courier_decides(market, r
     for accepts in (False, True):
         change = await rider.quote_change(job, pickup=HERE, stops=[HERE], dropoff=(40.78, -73.96))
         assert (await rider.change(change)).change.needs_answer
-        asked = await next_of(events, JobChange, state=job_pb.JOB_CHANGE_STATE_ASKED)
+        asked = await next_of(events, JobChange, state=pb.JOB_CHANGE_STATE_ASKED)
         assert asked.after.pay == change.after.pay
         await (courier.accept_change(asked) if accepts else courier.decline_change(asked, "too far"))
         closed = await next_of(events, JobChange, change_id=asked.change_id)
-        assert (closed.state == job_pb.JOB_CHANGE_STATE_MADE) == accepts
+        assert (closed.state == pb.JOB_CHANGE_STATE_MADE) == accepts
         assert ((await rider.job(job)).fare == change.after.fare) == accepts
 
 
@@ -160,7 +159,7 @@ async def test_steps_without_a_connection_count_from_when_they_happened(market, 
     await courier.complete(job)
     market.clock.wait(1200)
     wire.heal()
-    done = await next_of(events, Job, state=job_pb.JOB_STATE_COMPLETED)
+    done = await next_of(events, Job, state=pb.JOB_STATE_COMPLETED)
     assert (timestamp_us(done.end_time), timestamp_us(done.end_report_time)) == (ended_us, market.clock.now())
 
 
@@ -191,13 +190,13 @@ async def test_a_restarted_app_sends_what_its_outbox_holds(market, wire, rider, 
     await first.close()
     wire.heal()
     async with courier_client(market, wire, outbox=outbox) as second:
-        await next_of(second.events(), Job, state=job_pb.JOB_STATE_AT_PICKUP)
+        await next_of(second.events(), Job, state=pb.JOB_STATE_AT_PICKUP)
 
 
 async def test_proofs_and_expenses_without_a_connection_arrive_in_order(market, wire, rider, tmp_path) -> None:
     order = delivery(HERE, THERE)
     first = courier_client(market, wire, outbox=tmp_path / "outbox.db")
-    order.proof = job_pb.PROOF_KIND_PHOTO
+    order.proof = pb.PROOF_KIND_PHOTO
     events = first.events()
     job = await accepted_job(market, rider, first, events, order)
     wire.cut = True
@@ -212,7 +211,7 @@ async def test_proofs_and_expenses_without_a_connection_arrive_in_order(market, 
     async with courier_client(market, wire, outbox=tmp_path / "outbox.db") as second:
         events = second.events()
         assert (await next_of(events, Refused)).message.content == b"text"
-        done = await next_of(events, Job, state=job_pb.JOB_STATE_COMPLETED)
+        done = await next_of(events, Job, state=pb.JOB_STATE_COMPLETED)
     assert (len(done.proofs), [expense.minor_units for expense in done.expenses]) == (1, [250])
 
 
@@ -220,7 +219,7 @@ async def test_reports_behind_a_locked_code_wait_in_the_file(market, wire, rider
     monkeypatch.setattr(wrong_codes, "MINUTE_S", 3000.0)
     order = delivery(HERE, THERE)
     order.needs_pickup_code = True
-    order.proof = job_pb.PROOF_KIND_PHOTO
+    order.proof = pb.PROOF_KIND_PHOTO
 
     async with courier_client(market, wire, outbox=tmp_path / "outbox.db") as first:
         job = await rider.job(await accepted_job(market, rider, first, first.events(), order))
@@ -239,10 +238,10 @@ async def test_reports_behind_a_locked_code_wait_in_the_file(market, wire, rider
     market.clock.wait(60)
     async with courier_client(market, wire, outbox=tmp_path / "outbox.db") as second:
         await second.flush()
-        assert (await second.state()).courier.state == courier_pb.COURIER_STATE_OFFLINE
+        assert (await second.state()).courier.state == pb.COURIER_STATE_OFFLINE
 
     done = await rider.job(job)
-    assert (done.state, timestamp_us(done.stops[0].end_time)) == (job_pb.JOB_STATE_COMPLETED, picked_up_us)
+    assert (done.state, timestamp_us(done.stops[0].end_time)) == (pb.JOB_STATE_COMPLETED, picked_up_us)
 
 
 async def test_a_refusal_that_is_lost_for_long_still_reaches_the_app(market, wire, tmp_path, monkeypatch) -> None:
@@ -271,16 +270,14 @@ async def test_a_refused_report_can_be_sent_again_with_its_time(market, rider, c
     refused = await next_of(events, Refused)
     market.clock.wait(60)
     await courier.resend(refused, job.stops[0].code)
-    assert (
-        timestamp_us((await next_of(events, Job, state=job_pb.JOB_STATE_PICKED_UP)).stops[0].end_time) == picked_up_us
-    )
+    assert timestamp_us((await next_of(events, Job, state=pb.JOB_STATE_PICKED_UP)).stops[0].end_time) == picked_up_us
 
 
 async def test_messages_of_a_short_program_arrive(market, wire) -> None:
     async with courier_client(market, wire) as courier:
         await courier.go_online(HERE)
     async with courier_client(market, wire) as courier:
-        assert (await courier.state()).courier.state == courier_pb.COURIER_STATE_FREE
+        assert (await courier.state()).courier.state == pb.COURIER_STATE_FREE
 
 
 async def test_an_app_learns_that_its_last_messages_are_lost(tmp_path) -> None:
@@ -346,7 +343,7 @@ async def test_an_outbox_belongs_to_one_courier(market, wire, tmp_path: Path) ->
 async def test_goods_return_to_the_shop_when_nobody_is_at_the_door(market, rider, courier) -> None:
     events = courier.events()
     spec = delivery(HERE, THERE)
-    assert (await rider.quote(spec)).nobody_there.follow_up == job_pb.FOLLOW_UP_KIND_RETURN
+    assert (await rider.quote(spec)).nobody_there.follow_up == pb.FOLLOW_UP_KIND_RETURN
     job = await accepted_job(market, rider, courier, events, spec)
     await courier.pick_up(job)
     for at, report in ((THERE, courier.nobody_there), (HERE, courier.complete)):
@@ -356,7 +353,7 @@ async def test_goods_return_to_the_shop_when_nobody_is_at_the_door(market, rider
         await report(job)
     await courier.flush()
     ended = await rider.job(job)
-    assert (ended.state, ended.outcome) == (job_pb.JOB_STATE_FAILED, job_pb.JOB_OUTCOME_RETURNED)
+    assert (ended.state, ended.outcome) == (pb.JOB_STATE_FAILED, pb.JOB_OUTCOME_RETURNED)
     assert ended.money.fare_minor_units == job.fare.total.minor_units + ended.follow_up.fare_minor_units
     assert (await courier.statement(job=job)).total.minor_units > job.pay.total.minor_units
 
@@ -383,7 +380,7 @@ async def test_the_outbox_brings_back_a_job_that_expired_during_a_silence(market
     assert any(event.HasField("job_expired") for event in await market.log())
 
     wire.heal()
-    done = await next_of(events, Job, state=job_pb.JOB_STATE_COMPLETED)
+    done = await next_of(events, Job, state=pb.JOB_STATE_COMPLETED)
     assert (timestamp_us(done.end_time), done.pay) == (ended_us, job.pay)
     # The positions of the silence are the evidence.
     assert (await courier.add_expense(job, "toll", 250)).money.expenses_minor_units == 250

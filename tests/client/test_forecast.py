@@ -8,8 +8,7 @@ from datetime import timedelta
 import pytest
 
 from gig.client import AsyncOperatorClient, InvalidRequest, NotFound, ride
-from gig.v1.oversight_service_pb2 import GetForecastRequest, SetZonesRequest
-from gig.v1.transparency_service_pb2 import EraseMyDataRequest
+from gig.v1 import pb
 from tests.support.clients import HERE, THERE
 from tests.support.signing import WALLET
 from tests.support.zones import collection, square
@@ -27,34 +26,34 @@ async def operator(wire) -> AsyncIterator[AsyncOperatorClient]:
 
 
 async def test_jobs_count_for_their_area_unless_they_are_cancelled_at_once(market, rider, operator) -> None:
-    assert not (await operator.call(GetForecastRequest())).ListFields()
-    await operator.call(SetZonesRequest(geojson=ZONES))
+    assert not (await operator.call(pb.GetForecastRequest())).ListFields()
+    await operator.call(pb.SetZonesRequest(geojson=ZONES))
     jobs = [await rider.place(ride(pickup, THERE)) for pickup in (*[AIRPORT] * 4, HERE)]
     await rider.cancel(jobs[0])
     market.clock.wait(301)
     await rider.cancel(jobs[1])
 
     market.clock.wait(3 * 3600)
-    early = await operator.call(GetForecastRequest())
+    early = await operator.call(pb.GetForecastRequest())
     assert [field.name for field, _ in early.ListFields()] == ["ready_time"]
     assert early.ready_time.seconds == pytest.approx(jobs[0].place_time.seconds + 7 * 86_400, abs=1)
 
     market.clock.wait(7 * 86_400 - 3 * 3600)
-    week = await operator.call(GetForecastRequest())
+    week = await operator.call(pb.GetForecastRequest())
     airport, cell = week.areas
     assert (week.history_jobs, airport.area) == (4, "airport")
     assert sum(airport.jobs) == pytest.approx(3 * sum(cell.jobs), rel=0.01)
     assert sum(airport.jobs) + sum(cell.jobs) == pytest.approx(sum(week.market.jobs), rel=0.01)
     assert (cell.centre.latitude, cell.centre.longitude) == pytest.approx(HERE, abs=0.02)
     assert tuple(map(float, cell.area.split(","))) == pytest.approx(HERE, abs=0.02)
-    assert list((await operator.call(GetForecastRequest(area=cell.area))).areas) == [cell]
-    assert not any((await operator.call(GetForecastRequest(area="pier"))).areas[0].jobs)
-    strict = await operator.call(GetForecastRequest(service_level_percent=99, max_wait=timedelta(0)))
+    assert list((await operator.call(pb.GetForecastRequest(area=cell.area))).areas) == [cell]
+    assert not any((await operator.call(pb.GetForecastRequest(area="pier"))).areas[0].jobs)
+    strict = await operator.call(pb.GetForecastRequest(service_level_percent=99, max_wait=timedelta(0)))
     assert strict.market.couriers[0] > week.market.couriers[0] > 0
     with pytest.raises(NotFound):
-        await operator.call(GetForecastRequest(area="harbour"))
+        await operator.call(pb.GetForecastRequest(area="harbour"))
     with pytest.raises(InvalidRequest, match="service_level_percent"):
-        await operator.call(GetForecastRequest(service_level_percent=100))
+        await operator.call(pb.GetForecastRequest(service_level_percent=100))
 
 
 async def test_a_courier_gets_advice_with_its_reason_and_erasure_removes_the_name(
@@ -70,7 +69,7 @@ async def test_a_courier_gets_advice_with_its_reason_and_erasure_removes_the_nam
     assert any(["advised" in entry.sentence async for entry in operator.history_of_courier("bo")])
     await courier.go_offline()
     await courier.flush()
-    await market.transparency.EraseMyData(EraseMyDataRequest(request_id="erase", person_id="bo"))
+    await market.transparency.EraseMyData(pb.EraseMyDataRequest(request_id="erase", person_id="bo"))
     await market.pass_(5)
     (closed,) = [event.nudge_closed for event in await market.log() if event.HasField("nudge_closed")]
     assert closed.nudge_id == response.advice.nudge_id

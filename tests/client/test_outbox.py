@@ -12,22 +12,22 @@ from hypothesis import strategies as st
 
 from gig.client import LimitReached
 from gig.client.outbox import MAX_WAITING_MESSAGES, Entry, Message, Outbox, OutboxFile, State
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from tests.sizes import costly
 
-OFFLINE = courier_pb.ConnectRequest(go_offline=courier_pb.GoOffline())
+OFFLINE = pb.ConnectRequest(go_offline=pb.GoOffline())
 
 
-def positions() -> courier_pb.ConnectRequest:
-    return courier_pb.ConnectRequest(locations=courier_pb.LocationBatch(latitudes=[1.0], longitudes=[1.0]))
+def positions() -> pb.ConnectRequest:
+    return pb.ConnectRequest(locations=pb.LocationBatch(latitudes=[1.0], longitudes=[1.0]))
 
 
-def step(job_id: str = "one") -> courier_pb.ConnectRequest:
-    return courier_pb.ConnectRequest(progress=courier_pb.Progress(job_id=job_id, step=courier_pb.PROGRESS_STEP_ARRIVED))
+def step(job_id: str = "one") -> pb.ConnectRequest:
+    return pb.ConnectRequest(progress=pb.Progress(job_id=job_id, step=pb.PROGRESS_STEP_ARRIVED))
 
 
-def photo(job_id: str = "one", size: int = 1) -> courier_pb.AddProofRequest:
-    return courier_pb.AddProofRequest(job_id=job_id, content=bytes(size))
+def photo(job_id: str = "one", size: int = 1) -> pb.AddProofRequest:
+    return pb.AddProofRequest(job_id=job_id, content=bytes(size))
 
 
 def taken(outbox: Outbox) -> Entry:
@@ -125,7 +125,7 @@ def test_a_file_of_the_first_format_keeps_its_messages_numbers_and_session(tmp_p
         outbox.add(step())
         outbox.begin_stream(handled_number=1)
         assert [entry.message for entry in iter(outbox.take, None)] == [
-            courier_pb.ConnectRequest(number=number, progress=step().progress) for number in (2, 3)
+            pb.ConnectRequest(number=number, progress=step().progress) for number in (2, 3)
         ]
         outbox.acknowledge(3)
         assert (taken(outbox).number, file.resume_token, file.last_received) == (5, "token", 7)

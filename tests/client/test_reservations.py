@@ -19,7 +19,7 @@ from gig.client import (
     ReservationOffer,
     ride,
 )
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from load_tests.load_generator.processes.partition import Wire
 from tests.support.clients import HERE, THERE, next_of
 from tests.support.hand_market import HandMarket, hand_market
@@ -80,7 +80,7 @@ async def test_a_ride_for_tomorrow_is_promised_to_a_driver_who_confirms(market, 
     await bo.flush()
 
     promised = (await rider.job(job)).reservation
-    assert promised == job_pb.Reservation(state=job_pb.RESERVATION_STATE_AGREED)
+    assert promised == pb.Reservation(state=pb.RESERVATION_STATE_AGREED)
     assert [one.job_id for one in (await bo.state()).reserved_jobs] == [job.job_id]
 
     await until_pickup(market, job, HOUR)
@@ -89,7 +89,7 @@ async def test_a_ride_for_tomorrow_is_promised_to_a_driver_who_confirms(market, 
     await bo.report_position(HERE)
     await bo.flush()
     await market.round()
-    begun = await next_of(events, Job, job_id=job.job_id, state=job_pb.JOB_STATE_ASSIGNED)
+    begun = await next_of(events, Job, job_id=job.job_id, state=pb.JOB_STATE_ASSIGNED)
     assert begun.courier_id == (await rider.job(job)).courier_id == "bo"
 
 
@@ -112,7 +112,7 @@ async def test_a_driver_gets_only_rides_that_end_in_time_and_can_give_the_reserv
 
     long = await rider.place(ride(HERE, (40.95, -73.70)))
     await market.round()
-    assert (await rider.job(long)).state == job_pb.JOB_STATE_QUEUED
+    assert (await rider.job(long)).state == pb.JOB_STATE_QUEUED
     await rider.cancel(long)
     short = await rider.place(ride(HERE, (40.7505, -73.9805)))
     await market.round()

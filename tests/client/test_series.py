@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from gig.client import InvalidRequest, Recurrence, delivery, ride
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from tests.support.clients import HERE, THERE
 
 NEW_YORK = ZoneInfo("America/New_York")
@@ -36,7 +36,7 @@ async def test_a_school_run_repeats_until_its_client_ends_it(market, rider) -> N
     days = {job.stops[0].after.ToDatetime(UTC).astimezone(NEW_YORK).date() for job in placed}
     assert days == {first.date(), first.date() + timedelta(days=1)}
     cancelled = await rider.cancel(placed[0], "a day at home")
-    assert cancelled.state == job_pb.JOB_STATE_CANCELLED
+    assert cancelled.state == pb.JOB_STATE_CANCELLED
 
     ended = await rider.end_series(running)
     assert ended.HasField("end_time")

@@ -19,8 +19,7 @@ from dispatcher.core import errors
 from dispatcher.market.shared.job_checks import check_at_most, check_open
 from dispatcher.market.state.standing import Account
 from docs.site.markdown import format_table
-from gig.v1.courier_service_pb2 import OfferOutcome
-from gig.v1.job_pb2 import JobChangeState
+from gig.v1 import pb
 from office.imports.cells import require_one_meaning
 from office.imports.orders import _parse_choice
 from ratings.standing import Level
@@ -65,9 +64,9 @@ def _list_values(enum: Any, prefix: str, *without: str) -> list[str]:
 
 # The possible values of each computed reason.
 COMPUTED = {
-    "f'OFFER_{outcome}'": [f"OFFER_{name}" for name in _list_values(OfferOutcome, "OFFER_OUTCOME_")],
+    "f'OFFER_{outcome}'": [f"OFFER_{name}" for name in _list_values(pb.OfferOutcome, "OFFER_OUTCOME_")],
     "f'CHANGE_{name.upper()}'": [
-        f"CHANGE_{name}" for name in _list_values(JobChangeState, "JOB_CHANGE_STATE_", "QUOTED")
+        f"CHANGE_{name}" for name in _list_values(pb.JobChangeState, "JOB_CHANGE_STATE_", "QUOTED")
     ],
     "f'ACCOUNT_{self.level.name}'": [f"ACCOUNT_{level.name}" for level in Level if Account(level=level).is_restricted],
     # These pass on a reason that is found where it originates.

@@ -17,7 +17,7 @@ from typer.main import get_command
 
 from dispatcher.policy import loading
 from gig import client, research
-from gig.v1.policy_pb2 import Policy
+from gig.v1 import pb
 from load_tests.simulation.behaviour.settings import Behaviour
 from services.calls.contract import METHODS
 from services.cli.main import app
@@ -94,7 +94,7 @@ def unknown_methods(text: str) -> list[str]:
 
 
 def is_policy_key(key: str) -> bool:
-    message: Any = Policy.DESCRIPTOR
+    message: Any = pb.Policy.DESCRIPTOR
     for name in key.split("."):
         if message is None or name not in message.fields_by_name:
             return False

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from dispatcher.log.files import read_log
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from load_tests.traces.generated import generate_day
 from load_tests.traces.reading import Trace, read_trace
 from tests.sizes import Size
@@ -31,7 +31,7 @@ def log_file(day: Trace, tmp_path_factory: pytest.TempPathFactory, size: Size) -
 
 
 @pytest.fixture(scope="session")
-def log(log_file: Path) -> list[events_pb.Event]:
+def log(log_file: Path) -> list[pb.Event]:
     return list(read_log(log_file))
 
 

@@ -17,7 +17,7 @@ from tempfile import TemporaryDirectory
 from dispatcher import policy as policies
 from dispatcher.core.times import timestamp_us
 from dispatcher.market import Market
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from load_tests.simulation.behaviour import settings
 from load_tests.simulation.instances.cargo import CargoSimulation
 from load_tests.simulation.instances.cargo_check import apply_cargo_rules
@@ -51,7 +51,7 @@ def needs_instances(name: str) -> bool:
     return name.startswith("mdrp ")
 
 
-def replay(name: str, folder: Path) -> list[events_pb.Event]:
+def replay(name: str, folder: Path) -> list[pb.Event]:
     """Run one of the replays and return its log. ``folder`` is for files that the replay needs."""
     kind, *rest = name.split(", ")
     if kind == "generated day":
@@ -67,17 +67,17 @@ def replay(name: str, folder: Path) -> list[events_pb.Event]:
     return MdrpSimulation(day, apply_instance_rules(policies.load("mdrp"), day.parameters)).run().events
 
 
-def _generated_day(policy: str, behaviour: str) -> list[events_pb.Event]:
+def _generated_day(policy: str, behaviour: str) -> list[pb.Event]:
     trace = generate_day(500, 24, seed=5)
     # Couriers are scarce around noon.
     noon = replace(trace, requests=trace.requests.slice(160, 90))
     scenario = prepare_scenario(noon, policies.load(policy), settings.load(behaviour), seed=1)
-    events: list[events_pb.Event] = []
+    events: list[pb.Event] = []
     TraceReplay(Market.new(), scenario, events.extend).run()
     return events
 
 
-def decisions(events: Iterable[events_pb.Event]) -> Iterator[str]:
+def decisions(events: Iterable[pb.Event]) -> Iterator[str]:
     """Yield each offer as text: its time, courier, pay and the stops of the plan."""
     for event in events:
         if event.HasField("offer_made"):
@@ -86,7 +86,7 @@ def decisions(events: Iterable[events_pb.Event]) -> Iterator[str]:
             yield f"{timestamp_us(event.time)} {offer.courier_id} {offer.pay.minor_units} {stops}"
 
 
-def digest(events: Iterable[events_pb.Event]) -> str:
+def digest(events: Iterable[pb.Event]) -> str:
     """Return the number of offers, and the SHA-256 of all of them."""
     lines = list(decisions(events))
     return f"{len(lines)} offers, {hashlib.sha256(chr(10).join(lines).encode()).hexdigest()}"

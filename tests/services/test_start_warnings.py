@@ -7,7 +7,7 @@ import pytest
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.market import queries
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1 import pb
 from services.runtime.settings import resolve
 from services.server import find_ignored_settings
 from services.worker.market_host import MarketConfig
@@ -28,7 +28,7 @@ def test_a_policy_in_force_or_by_default_needs_no_warning() -> None:
 
 def test_the_warning_names_both_policies_and_the_command_that_changes_them() -> None:
     harness = MarketHarness(policy.load("plain"))
-    harness.do(Command(SetPolicyRequest(policy=policy.load("prop22"), operator_id="olu")))
+    harness.do(Command(pb.SetPolicyRequest(policy=policy.load("prop22"), operator_id="olu")))
     (warning,) = warnings(harness, MarketConfig(market_id="test", policy=policy.load("plain")), policy="plain")
     in_force = queries.policy(harness.market)
     for part in ("'plain'", repr(in_force.name), f"version {in_force.version}", "gig policy publish"):

@@ -6,8 +6,7 @@ from typing import Any
 
 from dispatcher.ledger.accounts import PERSON_PAYS, PLATFORM_PAYS
 from dispatcher.market import Market, queries
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.operations_service_pb2 import SettleAccountRequest
+from gig.v1 import pb
 
 
 def open_balances(market: Market) -> dict[tuple[str, int], int]:
@@ -21,9 +20,9 @@ def totals(market: Market) -> dict[str, int]:
     return {person: queries.balance(market, person).balance.minor_units for person in queries.open_accounts(market)}
 
 
-def payment_of(account: types_pb.AccountBalance, part: int = 0, **more: Any) -> SettleAccountRequest:
+def payment_of(account: pb.AccountBalance, part: int = 0, **more: Any) -> pb.SettleAccountRequest:
     """Return the request that records the payment of an account's balance, or of a part."""
-    return SettleAccountRequest(
+    return pb.SettleAccountRequest(
         person_id=account.person_id,
         account=account.account,
         direction=PLATFORM_PAYS if account.balance.minor_units > 0 else PERSON_PAYS,

@@ -16,13 +16,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import MarketUnavailable
 from dispatcher.core.times import SECOND
 from dispatcher.market import queries
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOnlineRequest
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from matching.problem import Problem
 from matching.solve.assignment import Assignment
 from matching.solve.round import solve
@@ -94,16 +88,16 @@ class BrokenMarket:
 
     async def online(self, count: int = COURIERS) -> None:
         for number in range(count):
-            online = courier_pb.GoOnline(
-                profile=courier_pb.CourierProfile(vehicle_type=types_pb.VEHICLE_TYPE_CAR),
+            online = pb.GoOnline(
+                profile=pb.CourierProfile(vehicle_type=pb.VEHICLE_TYPE_CAR),
                 position=place_at((40.75 + number / 1000, -73.98)).position,
             )
-            await self.do(Command(GoOnlineRequest(courier_id=f"c{number}", online=online)))
+            await self.do(Command(pb.GoOnlineRequest(courier_id=f"c{number}", online=online)))
 
     async def place(self, count: int = JOBS) -> None:
         for number in range(count):
             wanted = spec((40.75, -73.98 + number / 1000), (40.76, -73.97))
-            await self.do(Command(PlaceJobRequest(client_id=f"client-{number}", spec=wanted), item_id=f"j{number}"))
+            await self.do(Command(pb.PlaceJobRequest(client_id=f"client-{number}", spec=wanted), item_id=f"j{number}"))
 
     async def do(self, command: Command) -> None:
         await self.host.runtime.submit(command, lambda _market: None)
@@ -123,16 +117,16 @@ class BrokenMarket:
         await until_accepting(self.host)
         await self.host.runtime.read(lambda _market: None)
 
-    def jobs(self, state: job_pb.JobState.ValueType) -> set[str]:
+    def jobs(self, state: pb.JobState.ValueType) -> set[str]:
         return {job_id for job_id, job in queries.jobs(self.host.market).items() if job.state == state}
 
     def set_aside(self) -> set[str]:
         """Return the subjects that operators see as set aside."""
         items = find_rare_items(self.host.overview)
-        return {item.subject for item in items if item.kind == oversight_pb.ATTENTION_KIND_QUARANTINED}
+        return {item.subject for item in items if item.kind == pb.ATTENTION_KIND_QUARANTINED}
 
 
-def broken_policy() -> policy_pb.Policy:
+def broken_policy() -> pb.Policy:
     """Return the plain policy with surge, and with queues without grace time."""
     chosen = policy.load("plain")
     chosen.ClearField("notice_period")
@@ -144,7 +138,7 @@ def broken_policy() -> policy_pb.Policy:
 
 @asynccontextmanager
 async def broken_market(
-    pool: asyncpg.Pool, market_id: str = "", zones: str = "", chosen: policy_pb.Policy | None = None, **roads: Any
+    pool: asyncpg.Pool, market_id: str = "", zones: str = "", chosen: pb.Policy | None = None, **roads: Any
 ) -> AsyncIterator[BrokenMarket]:
     """Serve a market whose clock only the test moves. ``roads``: its table and router."""
     clock = HandClock()

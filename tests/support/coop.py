@@ -11,11 +11,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
 from dispatcher.market import queries
 from gig.client import AsyncOperatorClient
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, GoOnlineRequest, ReportProgressRequest
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
-from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
+from gig.v1 import pb
 from tests.support.accounts import payment_of
 from tests.support.hand_market import HandMarket
 from tests.support.kit import HERE, spec
@@ -42,30 +38,30 @@ class Coop:
         """Let Bo do one job in a shift of its own. ``end``: a step, or CANCELLED, or EXPENSE before the completion."""
         job_id = f"job-{len(self.jobs) + 1}"
         self.jobs.append((job_id, client_id))
-        await self.do(Command(GoOnlineRequest(courier_id="bo", online=go_online(HERE))))
-        await self.do(Command(PlaceJobRequest(client_id=client_id, spec=spec(**more)), item_id=job_id))
+        await self.do(Command(pb.GoOnlineRequest(courier_id="bo", online=go_online(HERE))))
+        await self.do(Command(pb.PlaceJobRequest(client_id=client_id, spec=spec(**more)), item_id=job_id))
         await self.market.round()
         offer_id = queries.job(self.market.host.runtime.market, job_id).offer_id
-        answer = courier_pb.OfferAnswer(offer_id=offer_id, answer=courier_pb.ANSWER_ACCEPT)
-        await self.do(Command(AnswerOfferRequest(courier_id="bo", answer=answer)))
+        answer = pb.OfferAnswer(offer_id=offer_id, answer=pb.ANSWER_ACCEPT)
+        await self.do(Command(pb.AnswerOfferRequest(courier_id="bo", answer=answer)))
         await self.report(job_id, "ARRIVED" if end == "CANCELLED" else "PICKED_UP")
         self.market.clock.wait(400)
         if end == "EXPENSE":
-            toll = job_pb.EXPENSE_KIND_TOLL
-            await self.do(Command(AddExpenseRequest(courier_id="bo", job_id=job_id, kind=toll, minor_units=250)))
+            toll = pb.EXPENSE_KIND_TOLL
+            await self.do(Command(pb.AddExpenseRequest(courier_id="bo", job_id=job_id, kind=toll, minor_units=250)))
         if end == "CANCELLED":
-            await self.do(Command(CancelJobRequest(job_id=job_id, client_id=client_id)))
+            await self.do(Command(pb.CancelJobRequest(job_id=job_id, client_id=client_id)))
         else:
             await self.report(job_id, "COMPLETED" if end == "EXPENSE" else end)
-        await self.do(Command(GoOfflineRequest(courier_id="bo")))
+        await self.do(Command(pb.GoOfflineRequest(courier_id="bo")))
         return job_id
 
     async def report(self, job_id: str, step: str) -> None:
-        progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}")
-        await self.do(Command(ReportProgressRequest(courier_id="bo", progress=progress)))
+        progress = pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}")
+        await self.do(Command(pb.ReportProgressRequest(courier_id="bo", progress=progress)))
 
     async def tip(self, job_id: str, client_id: str = "shop") -> None:
-        await self.do(Command(AddTipRequest(client_id=client_id, job_id=job_id, minor_units=300)))
+        await self.do(Command(pb.AddTipRequest(client_id=client_id, job_id=job_id, minor_units=300)))
 
     async def go_to(self, month: str, seconds: float = 0) -> None:
         """Let time pass until some seconds after the start of a month, unless it is later already."""

@@ -10,8 +10,7 @@ from dispatcher import policy as policies
 from dispatcher.core.plugins import NO_PLUGINS, Plugins
 from dispatcher.log.files import open_log
 from dispatcher.market import Market
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from load_tests.simulation.behaviour import settings
 from load_tests.simulation.behaviour.settings import Behaviour
 from load_tests.simulation.replay.outcome import Record
@@ -69,13 +68,13 @@ def logged(trace: Trace, path: Path) -> Path:
 
 
 def replayed(
-    trace: Trace, policy: policy_pb.Policy, behaviour: Behaviour, seed: int = 1, plugins: Plugins = NO_PLUGINS
-) -> tuple[list[events_pb.Event], Record, TraceReplay]:
+    trace: Trace, policy: pb.Policy, behaviour: Behaviour, seed: int = 1, plugins: Plugins = NO_PLUGINS
+) -> tuple[list[pb.Event], Record, TraceReplay]:
     market = Market.new(plugins=plugins)
-    events = list[events_pb.Event]()
+    events = list[pb.Event]()
     record = Record(market)
 
-    def sink(new: list[events_pb.Event]) -> None:
+    def sink(new: list[pb.Event]) -> None:
         events.extend(new)
         record.add(new)
 

@@ -7,7 +7,7 @@ from collections.abc import AsyncGenerator
 from typing import Any
 
 from dispatcher.core.errors import NotFound
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.calls.worker import EDGE_REQUESTS, Outbox
 
@@ -41,25 +41,25 @@ class Echo:
         finally:
             self.stream_closed.set()
 
-    def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> EchoConnection:
+    def connect(self, call: Call[pb.Hello], outbox: Outbox) -> EchoConnection:
         self.connections.append(EchoConnection(call, outbox))
         return self.connections[-1]
 
 
 class EchoConnection:
-    def __init__(self, call: Call[courier_pb.Hello], outbox: Outbox) -> None:
+    def __init__(self, call: Call[pb.Hello], outbox: Outbox) -> None:
         self.call = call
         self._outbox = outbox
         self.closed = asyncio.Event()
 
     async def welcome(self) -> None:
-        self._outbox.send(courier_pb.ConnectResponse(welcome=courier_pb.Welcome(resume_token="token")))
+        self._outbox.send(pb.ConnectResponse(welcome=pb.Welcome(resume_token="token")))
 
-    async def handle(self, message: courier_pb.ConnectRequest) -> None:
-        self._outbox.send(courier_pb.ConnectResponse(ack=courier_pb.Ack(number=message.number)))
+    async def handle(self, message: pb.ConnectRequest) -> None:
+        self._outbox.send(pb.ConnectResponse(ack=pb.Ack(number=message.number)))
 
     def refuse(self, number: int, status: Any) -> None:
-        self._outbox.send(courier_pb.ConnectResponse(refusal=courier_pb.Refusal(number=number, status=status)))
+        self._outbox.send(pb.ConnectResponse(refusal=pb.Refusal(number=number, status=status)))
 
     def finish(self) -> None:
         self._outbox.end()
@@ -72,9 +72,9 @@ class App:
     """The outbox of an edge. It receives None when the stream ends without an error."""
 
     def __init__(self) -> None:
-        self.received: asyncio.Queue[courier_pb.ConnectResponse | Exception | None] = asyncio.Queue()
+        self.received: asyncio.Queue[pb.ConnectResponse | Exception | None] = asyncio.Queue()
 
-    def send(self, message: courier_pb.ConnectResponse) -> None:
+    def send(self, message: pb.ConnectResponse) -> None:
         self.received.put_nowait(message)
 
     def end(self, reason: Exception | None = None) -> None:

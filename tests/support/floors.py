@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dispatcher import policy
 from dispatcher.pricing import floors
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
 
-def with_fixed_rates(preset: str) -> policy_pb.Policy:
+def with_fixed_rates(preset: str) -> pb.Policy:
     """Return a preset with its rates of January 2025 on every day, in one row."""
     chosen = policy.load(preset)
     for floor in chosen.floors:
@@ -17,12 +17,12 @@ def with_fixed_rates(preset: str) -> policy_pb.Policy:
     return chosen
 
 
-def shift_floor(per_hour: int) -> policy_pb.PayFloor:
+def shift_floor(per_hour: int) -> pb.PayFloor:
     """Return a floor for the time online of each shift."""
-    return policy_pb.PayFloor(counts=floors.ONLINE, settled=floors.SHIFT, rates=[{"per_hour": per_hour}])
+    return pb.PayFloor(counts=floors.ONLINE, settled=floors.SHIFT, rates=[{"per_hour": per_hour}])
 
 
-def add_floors(chosen: policy_pb.Policy, preset: str) -> None:
+def add_floors(chosen: pb.Policy, preset: str) -> None:
     """Add the floors and the pay period of a preset to a policy, with fixed rates."""
     other = with_fixed_rates(preset)
     chosen.floors.extend(other.floors)

@@ -12,15 +12,13 @@ import grpc
 from prometheus_client import CollectorRegistry
 
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
-from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
 from gig.v1 import log_service_pb2_grpc as log_rpc
 from gig.v1 import operations_service_pb2_grpc as operations_rpc
-from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
 from gig.v1 import page_service_pb2_grpc as page_rpc
 from gig.v1 import pay_service_pb2_grpc as pay_rpc
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from gig.v1 import rating_service_pb2_grpc as rating_rpc
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
 from office.addresses.ranking import AddressSource
@@ -85,12 +83,12 @@ class HandMarket:
         await self._ticks.run_tick(self.clock.now())
         await self.host.runtime.read(lambda _market: None)
 
-    async def attention(self, kind: int = 0) -> list[oversight_pb.AttentionItem]:
+    async def attention(self, kind: int = 0) -> list[pb.AttentionItem]:
         """Return the attention list over gRPC."""
-        response = await self.oversight.ListAttention(oversight_pb.ListAttentionRequest(kind=kind))
+        response = await self.oversight.ListAttention(pb.ListAttentionRequest(kind=kind))
         return list(response.items)
 
-    async def log(self) -> list[events_pb.Event]:
+    async def log(self) -> list[pb.Event]:
         """Return the events from PostgreSQL."""
         return [event async for event in self.host.database.store.read(0)]
 
@@ -108,7 +106,7 @@ async def hand_market(
     pool: asyncpg.Pool,
     postgres: EmbeddedPostgres,
     folder: Path,
-    chosen: policy_pb.Policy,
+    chosen: pb.Policy,
     market_id: str = "",
     clock: HandClock | None = None,
     addresses: AddressSource | None = None,

@@ -18,8 +18,7 @@ from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
 from geo.travel.roads.model import RoadTimes
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from services.local.nats import LocalNats, TlsFiles
 from services.local.postgres import EmbeddedPostgres
 from services.routing.router import Router
@@ -107,7 +106,7 @@ class ResumingClock(SimulatedClock):
 def market_host(
     pool: asyncpg.Pool,
     market_id: str = "",
-    chosen: policy_pb.Policy | None = None,
+    chosen: pb.Policy | None = None,
     *,
     zones: str = "",
     clock: MarketClock | None = None,
@@ -173,5 +172,5 @@ async def until_accepting(host: MarketHost) -> None:
 async def place(host: MarketHost, job_id: str) -> None:
     """Place a job of the client ann."""
     request = commands.RequestKey("client", "ann", "PlaceJob", (job_id,), 1)
-    command = Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id=job_id, request_key=request)
+    command = Command(pb.PlaceJobRequest(client_id="ann", spec=spec()), item_id=job_id, request_key=request)
     await host.runtime.submit(command, lambda _market: None)

@@ -18,15 +18,7 @@ from dispatcher.market import Market, queries
 from dispatcher.market.engine.scheduler import Chore, Scheduler, SimulatedPositions
 from dispatcher.market.job_model.stops import get_route
 from geo.travel.roads.model import Roads
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOnlineRequest, ReportProgressRequest
-from gig.v1.job_service_pb2 import PlaceJobRequest
-from gig.v1.operations_service_pb2 import InterveneRequest
-from gig.v1.rating_service_pb2 import RateJobRequest, Rating
+from gig.v1 import pb
 from matching.solve.round import solve
 
 START = 1_700_000_000 * SECOND
@@ -44,19 +36,19 @@ def north(metres: float, east_metres: float = 0.0) -> LatLng:
     return HERE[0] + metres / 111_195, HERE[1] + east_metres / 84_237
 
 
-def place_at(position: LatLng) -> types_pb.Place:
-    return types_pb.Place(position=types_pb.Position(latitude=position[0], longitude=position[1]))
+def place_at(position: LatLng) -> pb.Place:
+    return pb.Place(position=pb.Position(latitude=position[0], longitude=position[1]))
 
 
-def spec(pickup: LatLng = HERE, dropoff: LatLng = THERE, **more: object) -> job_pb.JobSpec:
-    return job_pb.JobSpec(
-        kind=more.pop("kind", types_pb.JOB_KIND_RIDE), pickup=place_at(pickup), dropoff=place_at(dropoff), **more
+def spec(pickup: LatLng = HERE, dropoff: LatLng = THERE, **more: object) -> pb.JobSpec:
+    return pb.JobSpec(
+        kind=more.pop("kind", pb.JOB_KIND_RIDE), pickup=place_at(pickup), dropoff=place_at(dropoff), **more
     )
 
 
-def stop(at: LatLng, **more: object) -> job_pb.Stop:
+def stop(at: LatLng, **more: object) -> pb.Stop:
     """Return a stop between pickup and drop-off."""
-    return job_pb.Stop(place=place_at(at), **more)
+    return pb.Stop(place=place_at(at), **more)
 
 
 def call_by(
@@ -76,7 +68,7 @@ def in_queue(market: Market, zone: str) -> list[str]:
 def intervention(kind: str, item_id: str, **fields: Any) -> Command:
     """Return an operator's command about a job or courier. ``fields``: of InterveneRequest, and of Command."""
     besides = {name: fields.pop(name) for name in ("identity", "live", "past") if name in fields}
-    return Command(InterveneRequest(kind=f"INTERVENTION_KIND_{kind.upper()}", **fields), item_id, **besides)
+    return Command(pb.InterveneRequest(kind=f"INTERVENTION_KIND_{kind.upper()}", **fields), item_id, **besides)
 
 
 @dataclass(frozen=True)
@@ -98,19 +90,19 @@ class MarketHarness:
 
     def __init__(
         self,
-        chosen: policy_pb.Policy | None = None,
+        chosen: pb.Policy | None = None,
         zones: str = "",
         roads: Roads | None = None,
         plugins: Plugins = NO_PLUGINS,
     ) -> None:
         self.market = Market.new(roads, plugins)
-        self.log: list[events_pb.Event] = []
+        self.log: list[pb.Event] = []
         self.now = START
         self._positions = SimulatedPositions(lambda: self.market)
         self.take(self.market.decide_opening("test", chosen or policy.load("plain"), self.now, zones, secret=SECRET))
 
     @classmethod
-    def after(cls, log: list[events_pb.Event]) -> MarketHarness:
+    def after(cls, log: list[pb.Event]) -> MarketHarness:
         """Return the market of a log, which the test continues."""
         harness = cls()
         harness.market = Market.replay(log)
@@ -118,7 +110,7 @@ class MarketHarness:
         harness.now = harness.market.time_us
         return harness
 
-    def do(self, command: Command) -> list[events_pb.Event]:
+    def do(self, command: Command) -> list[pb.Event]:
         """Decide and apply a command. Like a server, repeat it with the job's events if the market asks for them."""
         try:
             return self._attempt(command)
@@ -128,7 +120,7 @@ class MarketHarness:
                 raise
             return self._attempt(replace(command, past=past))
 
-    def _attempt(self, command: Command) -> list[events_pb.Event]:
+    def _attempt(self, command: Command) -> list[pb.Event]:
         for events in self.market.iter_preparations(command, self.now):
             self.take(events)
         return self.take(self.market.decide(command, self.now))
@@ -145,49 +137,45 @@ class MarketHarness:
                     job = queries.jobs(market).get(job_id) or get_changed_past_job(event) or job
         return job and commands.PastJob(job=job, events=tuple(reversed(events)))
 
-    def wait(self, seconds: float) -> list[events_pb.Event]:
+    def wait(self, seconds: float) -> list[pb.Event]:
         """Let time pass, and do everything that falls due."""
         self.now += round(seconds * SECOND)
         (due,) = Scheduler(self.market, self.now).iter_decisions(Chore.DUE, self._positions, self.now)
         return self.take(due())
 
-    def rate_openly(self, request: RateJobRequest) -> Rating:
+    def rate_openly(self, request: pb.RateJobRequest) -> pb.Rating:
         """Return a client's rating, which takes effect at once because the courier gives five stars first."""
         courier_id = self.job(request.job_id).courier_id
-        self.do(
-            Command(RateJobRequest(job_id=request.job_id, rater=job_pb.ACTOR_COURIER, rater_id=courier_id, stars=5))
-        )
+        self.do(Command(pb.RateJobRequest(job_id=request.job_id, rater=pb.ACTOR_COURIER, rater_id=courier_id, stars=5)))
         return self.do(Command(request))[0].job_rated.rating
 
-    def round(self) -> list[events_pb.Event]:
+    def round(self) -> list[pb.Event]:
         """Run a matching round and return its events."""
         opened = Scheduler(self.market, self.now).open_round(self._positions, self.now)
         return [] if opened is None else self.take(self.market.settle(opened, solve(opened.problem), self.now))
 
-    def place(self, job_id: str = "job", client_id: str = "ann", **more: object) -> job_pb.Job:
-        self.do(Command(PlaceJobRequest(client_id=client_id, spec=spec(**more)), item_id=job_id))
+    def place(self, job_id: str = "job", client_id: str = "ann", **more: object) -> pb.Job:
+        self.do(Command(pb.PlaceJobRequest(client_id=client_id, spec=spec(**more)), item_id=job_id))
         return self.job(job_id)
 
     def online(self, courier_id: str = "bo", at: LatLng = HERE, **profile: object) -> None:
-        profile.setdefault("vehicle_type", types_pb.VEHICLE_TYPE_CAR)
-        online = courier_pb.GoOnline(profile=courier_pb.CourierProfile(**profile), position=place_at(at).position)
-        self.do(Command(GoOnlineRequest(courier_id=courier_id, online=online)))
+        profile.setdefault("vehicle_type", pb.VEHICLE_TYPE_CAR)
+        online = pb.GoOnline(profile=pb.CourierProfile(**profile), position=place_at(at).position)
+        self.do(Command(pb.GoOnlineRequest(courier_id=courier_id, online=online)))
 
-    def answer(self, offer_id: str, courier_id: str = "bo", accept: bool = True) -> list[events_pb.Event]:
-        answer = courier_pb.ANSWER_ACCEPT if accept else courier_pb.ANSWER_DECLINE
+    def answer(self, offer_id: str, courier_id: str = "bo", accept: bool = True) -> list[pb.Event]:
+        answer = pb.ANSWER_ACCEPT if accept else pb.ANSWER_DECLINE
         return self.do(
             Command(
-                AnswerOfferRequest(
-                    courier_id=courier_id, answer=courier_pb.OfferAnswer(offer_id=offer_id, answer=answer)
-                )
+                pb.AnswerOfferRequest(courier_id=courier_id, answer=pb.OfferAnswer(offer_id=offer_id, answer=answer))
             )
         )
 
     def progress(
         self, step: str, job_id: str = "job", courier_id: str = "bo", stop: int = 0, **more: object
-    ) -> list[events_pb.Event]:
-        progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}", stop=stop, **more)
-        return self.do(Command(ReportProgressRequest(courier_id=courier_id, progress=progress)))
+    ) -> list[pb.Event]:
+        progress = pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}", stop=stop, **more)
+        return self.do(Command(pb.ReportProgressRequest(courier_id=courier_id, progress=progress)))
 
     def assign(self, job_id: str = "job", courier_id: str = "bo") -> None:
         """Bring a courier online, place a job, and let the courier accept it."""
@@ -196,9 +184,9 @@ class MarketHarness:
         self.round()
         self.answer(self.job(job_id).offer_id, courier_id)
 
-    def hold(self, jobs: list[str], courier_id: str = "bo", kind: int = types_pb.JOB_KIND_DELIVERY) -> None:
+    def hold(self, jobs: list[str], courier_id: str = "bo", kind: int = pb.JOB_KIND_DELIVERY) -> None:
         """Bring a courier online who accepts as many jobs as the policy allows."""
-        self.online(courier_id, capacity=types_pb.Load(persons=4, parcels=8, weight_grams=100_000))
+        self.online(courier_id, capacity=pb.Load(persons=4, parcels=8, weight_grams=100_000))
         for job_id in jobs:
             self.place(job_id, kind=kind)
         self.round()
@@ -218,12 +206,12 @@ class MarketHarness:
     def end_lost_delivery(self, job_id: str = "job") -> None:
         """End a delivery after lost contact like a ride, as logs of version 0.3.0 have it."""
         job = self.job(job_id)
-        job.kind = types_pb.JOB_KIND_RIDE
+        job.kind = pb.JOB_KIND_RIDE
         events = self.market.decide(Command(commands.EndLostJobs(courier_id=job.courier_id)), self.now)
-        job.kind = types_pb.JOB_KIND_DELIVERY
+        job.kind = pb.JOB_KIND_DELIVERY
         self.take(events)
 
-    def job(self, job_id: str = "job") -> job_pb.Job:
+    def job(self, job_id: str = "job") -> pb.Job:
         return queries.job(self.market, job_id)
 
     def code(self, index: int, job_id: str = "job") -> str:
@@ -232,13 +220,13 @@ class MarketHarness:
         return queries.stop_code(self.market, job, get_route(job)[index])
 
     def state(self, job_id: str = "job") -> str:
-        return job_pb.JobState.Name(self.job(job_id).state).removeprefix("JOB_STATE_")
+        return pb.JobState.Name(self.job(job_id).state).removeprefix("JOB_STATE_")
 
     def courier_state(self, courier_id: str = "bo") -> str:
         state = queries.courier(self.market, courier_id).state
-        return courier_pb.CourierState.Name(state).removeprefix("COURIER_STATE_")
+        return pb.CourierState.Name(state).removeprefix("COURIER_STATE_")
 
-    def take(self, events: list[events_pb.Event]) -> list[events_pb.Event]:
+    def take(self, events: list[pb.Event]) -> list[pb.Event]:
         self.market.apply(events)
         self.log.extend(events)
         return events

@@ -10,29 +10,29 @@ from dispatcher.core.messages import copy_message
 from dispatcher.log.pay_tables import check_pay_tables
 from dispatcher.log.store import LogStore
 from dispatcher.log.verification import LogChecker
-from gig.v1.events_pb2 import Event
+from gig.v1 import pb
 from load_tests.simulation import busy_market
 from load_tests.simulation.busy_market import BusyMarket
 from tests.sizes import FULL, Size
 
 
-def log_of(market: BusyMarket, size: Size) -> list[Event]:
+def log_of(market: BusyMarket, size: Size) -> list[pb.Event]:
     """Run a market and return its log. Rounds take most of the time, so a small run has fewer of them."""
     with mock.patch.object(busy_market, "ROUND_S", size(10.0, busy_market.ROUND_S)):
         return market.run()
 
 
 @cache
-def _simulated(size: Size) -> list[Event]:
+def _simulated(size: Size) -> list[pb.Event]:
     return log_of(BusyMarket(couriers=12, jobs_an_hour=80, hours=1.5), size)
 
 
-def busy_events(size: Size = FULL) -> list[Event]:
+def busy_events(size: Size = FULL) -> list[pb.Event]:
     """Return a copy of the log: several hundred events of all common kinds."""
     return [copy_message(event) for event in _simulated(size)]
 
 
-def violations(events: Iterable[Event]) -> list[str]:
+def violations(events: Iterable[pb.Event]) -> list[str]:
     """Return a sentence for each broken invariant of a log."""
     checker = LogChecker()
     return [sentence for event in events for sentence in checker.check(event)]

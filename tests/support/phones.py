@@ -17,8 +17,7 @@ from dispatcher.measures import Measures
 from geo.positions.live_index import PositionUpdates
 from geo.travel.roads.model import Roads
 from geo.units import Ints, to_e7
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from services.ingest.intake import PositionTrail
 from tests.support.kit import HERE, LatLng, MarketHarness, Phone
 from tests.support.logs import violations
@@ -30,7 +29,7 @@ def between(start: LatLng, end: LatLng, share: float) -> LatLng:
     return start[0] + share * (end[0] - start[0]), start[1] + share * (end[1] - start[1])
 
 
-def with_sharing(chosen: policy_pb.Policy) -> policy_pb.Policy:
+def with_sharing(chosen: pb.Policy) -> pb.Policy:
     """Return a copy of a policy in which a courier can have many jobs."""
     chosen = copy_message(chosen)
     chosen.matching.CopyFrom(policy.load("delivery").matching)
@@ -40,7 +39,7 @@ def with_sharing(chosen: policy_pb.Policy) -> policy_pb.Policy:
 class PhoneBench(MarketHarness):
     """A harness with one courier, Bo. ``at``: where his phone is."""
 
-    def __init__(self, chosen: policy_pb.Policy, zones: str = "", roads: Roads | None = None) -> None:
+    def __init__(self, chosen: pb.Policy, zones: str = "", roads: Roads | None = None) -> None:
         chosen.reviews.second_opinion_basis_points = 0
         super().__init__(chosen, zones, roads)
         self.at = HERE
@@ -108,5 +107,5 @@ class PhoneBench(MarketHarness):
     def held(self) -> int:
         return queries.held_pay(self.market, "bo")
 
-    def reviews(self) -> list[transparency_pb.Review]:
+    def reviews(self) -> list[pb.Review]:
         return list(queries.reviews(self.market).values())

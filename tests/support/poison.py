@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from dispatcher.core.commands import Command
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.oversight_service_pb2 import OpenReviewRequest, SetBlockRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness
 
 
@@ -27,16 +25,18 @@ def valid_day() -> MarketHarness:
             harness.progress(step, holder, courier)
         harness.wait(400)
         harness.progress("COMPLETED", holder, courier)
-        rating = rating_pb.RateJobRequest(job_id=holder, rater=1, rater_id=f"client-{number}", stars=4)
+        rating = pb.RateJobRequest(job_id=holder, rater=1, rater_id=f"client-{number}", stars=4)
         if number:
             harness.rate_openly(rating)
         else:
             harness.do(Command(rating))  # stays hidden
 
     harness.do(
-        Command(SetBlockRequest(client_id="client-1", courier_id="bo", blocked=True, operator_id="olu", reason="asked"))
+        Command(
+            pb.SetBlockRequest(client_id="client-1", courier_id="bo", blocked=True, operator_id="olu", reason="asked")
+        )
     )
-    harness.do(Command(OpenReviewRequest(operator_id="olu", subject_id="bo", statement="a complaint")))
+    harness.do(Command(pb.OpenReviewRequest(operator_id="olu", subject_id="bo", statement="a complaint")))
 
     harness.place("held", "ann")
     harness.round()
@@ -47,5 +47,5 @@ def valid_day() -> MarketHarness:
     harness.round()
     harness.place("waits", "fay")
     harness.place("cancelled", "gus")
-    harness.do(Command(CancelJobRequest(job_id="cancelled", client_id="gus")))
+    harness.do(Command(pb.CancelJobRequest(job_id="cancelled", client_id="gus")))
     return harness

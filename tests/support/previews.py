@@ -10,8 +10,7 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
 from dispatcher.log.store import LogStore
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.policy_pb2 import Policy
+from gig.v1 import pb
 from tests.support.kit import MarketHarness
 from tests.support.times import START
 
@@ -27,7 +26,7 @@ pays = [{{ kind = "JOB_KIND_RIDE", base = {pay} }}]
 _markets = count()
 
 
-def flat_policy(pay: int) -> Policy:
+def flat_policy(pay: int) -> pb.Policy:
     """Return a policy with 14 days' notice, under which a ride costs $15 and pays ``pay`` cents."""
     return policy.parse(FLAT.format(pay=pay), "flat.toml")
 
@@ -41,7 +40,7 @@ async def store_rides(pool: asyncpg.Pool) -> str:
         harness.progress("PICKED_UP", job_id, courier_id)
         harness.wait(1800)
         harness.progress("COMPLETED", job_id, courier_id)
-        harness.do(Command(GoOfflineRequest(courier_id=courier_id)))
+        harness.do(Command(pb.GoOfflineRequest(courier_id=courier_id)))
 
     store = LogStore(pool, f"preview-{next(_markets)}")
     await store.acquire()

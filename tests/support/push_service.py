@@ -21,7 +21,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from jwt.utils import base64url_decode, base64url_encode
 
-from gig.v1.courier_service_pb2 import PushSubscription
+from gig.v1 import pb
 
 if TYPE_CHECKING:
     from playwright.async_api import BrowserContext, Page
@@ -65,11 +65,11 @@ class PushService:
         self.responding.set()
 
     @property
-    def subscription(self) -> PushSubscription:
+    def subscription(self) -> pb.PushSubscription:
         point = self._key.public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
         p256dh = base64url_encode(point).decode()
         auth = base64url_encode(self._auth).decode()
-        return PushSubscription(endpoint=f"{self.origin}/secret", p256dh=p256dh, auth=auth, page_url=PAGE_URL)
+        return pb.PushSubscription(endpoint=f"{self.origin}/secret", p256dh=p256dh, auth=auth, page_url=PAGE_URL)
 
     async def receive(self, request: web.BaseRequest) -> web.Response:
         self.received.put_nowait((request, await request.read()))

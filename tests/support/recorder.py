@@ -15,7 +15,7 @@ from dispatcher.core.errors import DispatchError
 from dispatcher.market import Market, Round
 from dispatcher.market.engine.scheduler import Decision, Scheduler
 from dispatcher.market.state.positions import Phones
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from matching.solve.assignment import Assignment
 from services.worker.market_host import MarketHost
 
@@ -36,13 +36,13 @@ class Given:
 class Record:
     """``opening``: the log before the record begins. ``positions``: (method, arguments, result) of each call."""
 
-    opening: list[events_pb.Event]
+    opening: list[pb.Event]
     start_us: int
     given: list[Given] = field(default_factory=list)
     positions: deque[tuple[str, tuple[Any, ...], Any]] = field(default_factory=deque)
 
 
-def record(host: MarketHost, opening: list[events_pb.Event], start_us: int) -> Record:
+def record(host: MarketHost, opening: list[pb.Event], start_us: int) -> Record:
     """Begin to record every input of the host's market and scheduler, without changing it."""
     kept = Record(opening, start_us)
     for name in POSITION_METHODS:
@@ -60,14 +60,14 @@ def record(host: MarketHost, opening: list[events_pb.Event], start_us: int) -> R
     open_round = scheduler.open_round
     deciding = [False]
 
-    def kept_decide(command: commands.Command, now_us: int) -> list[events_pb.Event]:
+    def kept_decide(command: commands.Command, now_us: int) -> list[pb.Event]:
         if not deciding[0]:
             kept.given.append(Given("command", now_us, command))
             live = {name: _keeping(name, getattr(command.live, name), kept) for name in ("seen", "clock_offset_us")}
             command = replace(command, live=SimpleNamespace(**live))
         return decide(command, now_us)
 
-    def kept_settle(round_: Round, assignment: Assignment, now_us: int, *more: Any) -> list[events_pb.Event]:
+    def kept_settle(round_: Round, assignment: Assignment, now_us: int, *more: Any) -> list[pb.Event]:
         kept.given.append(Given("assignment", now_us, assignment))
         return settle(round_, assignment, now_us, *more)
 
@@ -75,7 +75,7 @@ def record(host: MarketHost, opening: list[events_pb.Event], start_us: int) -> R
         for decision in decisions(*arguments):
             yield lambda of=decision: by_scheduler(of)
 
-    def by_scheduler(decision: Decision) -> list[events_pb.Event]:
+    def by_scheduler(decision: Decision) -> list[pb.Event]:
         deciding[0] = True
         try:
             return decision()
@@ -132,17 +132,17 @@ class RecordedPositions:
         return method
 
 
-def events_offline(kept: Record) -> list[events_pb.Event]:
+def events_offline(kept: Record) -> list[pb.Event]:
     """Return the events of a market whose scheduler gets only the recorded inputs."""
     market = Market.new()
     scheduler = Scheduler(market, kept.start_us)
     market.apply(kept.opening)
     positions: Any = RecordedPositions(kept)
     market.enable_gps_checks(Phones(positions.trail, positions.positions_e7, positions.seen))
-    made: list[events_pb.Event] = []
+    made: list[pb.Event] = []
     opened: Round | None = None
 
-    def apply(events: list[events_pb.Event]) -> None:
+    def apply(events: list[pb.Event]) -> None:
         market.apply(events)
         made.extend(events)
 

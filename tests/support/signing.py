@@ -9,7 +9,7 @@ from typing import Any
 
 import grpc
 
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from load_tests.load_generator.people.tokens import Metadata, Wallet
 from services.calls.caller import AUTHORIZATION, PERSON_ID
 from services.calls.methods import METHOD_TABLE
@@ -40,7 +40,7 @@ def signature(wallet: Wallet, method: str, request: Any) -> Metadata:
     if not rule.own:
         return wallet.operator()
     role = next((one for one, field in rule.own.items() if getattr(request, field)), next(iter(rule.own)))
-    if getattr(request, "rater", None) == job_pb.ACTOR_COURIER:
+    if getattr(request, "rater", None) == pb.ACTOR_COURIER:
         role = "courier"
     person_id = getattr(request, rule.own[role])
     person_id = person_id if PERSON_ID.fullmatch(person_id) else "nobody"

@@ -11,30 +11,27 @@ import grpc
 import jsonschema
 import pytest
 
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from tests.support.signing import caller
 from tests.support.stream import place_request
 
 
-async def serve(jobs, courier, name: str, island: tuple[float, float]) -> job_pb.Job:
+async def serve(jobs, courier, name: str, island: tuple[float, float]) -> pb.Job:
     """Serve a job from placing to its end."""
     placed = (await jobs.PlaceJob(place_request(name, island))).job
     offer = await courier.offer()
     await courier.accept(offer.offer_id)
     for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
         await courier.report(placed.job_id, step)
-    return (await jobs.GetJob(job_service_pb.GetJobRequest(job_id=placed.job_id))).job
+    return (await jobs.GetJob(pb.GetJobRequest(job_id=placed.job_id))).job
 
 
-async def rate(ratings, job: job_pb.Job, stars: int, request_id: str = "r", tags: tuple[str, ...] = ()):
+async def rate(ratings, job: pb.Job, stars: int, request_id: str = "r", tags: tuple[str, ...] = ()):
     """Rate a job as its client."""
-    request = rating_pb.RateJobRequest(
+    request = pb.RateJobRequest(
         request_id=request_id,
         job_id=job.job_id,
-        rater=job_pb.ACTOR_CLIENT,
+        rater=pb.ACTOR_CLIENT,
         rater_id=job.client_id,
         stars=stars,
         tags=tags,
@@ -43,10 +40,10 @@ async def rate(ratings, job: job_pb.Job, stars: int, request_id: str = "r", tags
     return (await ratings.RateJob(request)).rating
 
 
-async def rate_back(ratings, job: job_pb.Job) -> None:
+async def rate_back(ratings, job: pb.Job) -> None:
     """Rate a job as its courier, which releases the client's rating."""
-    request = rating_pb.RateJobRequest(
-        request_id=job.job_id, job_id=job.job_id, rater=job_pb.ACTOR_COURIER, rater_id=job.courier_id, stars=5
+    request = pb.RateJobRequest(
+        request_id=job.job_id, job_id=job.job_id, rater=pb.ACTOR_COURIER, rater_id=job.courier_id, stars=5
     )
     await ratings.RateJob(request)
 
@@ -58,12 +55,12 @@ async def refused(call, code: grpc.StatusCode) -> str:
     return refused.value.details()
 
 
-async def listed(transparency, person: str) -> list[transparency_pb.Decision]:
+async def listed(transparency, person: str) -> list[pb.Decision]:
     """Return all pages, with two items each."""
-    found: list[transparency_pb.Decision] = []
+    found: list[pb.Decision] = []
     token = ""
     while True:
-        request = transparency_pb.ListDecisionsRequest(person_id=person, page_size=2, page_token=token)
+        request = pb.ListDecisionsRequest(person_id=person, page_size=2, page_token=token)
         page = await transparency.ListDecisions(request, metadata=caller("courier", person))
         found += page.decisions
         token = page.next_page_token
@@ -72,7 +69,7 @@ async def listed(transparency, person: str) -> list[transparency_pb.Decision]:
 
 
 async def export_archive(transparency, role: str, person: str, asking: str = "") -> bytes:
-    request = transparency_pb.ExportMyDataRequest(person_id=person)
+    request = pb.ExportMyDataRequest(person_id=person)
     parts = [part.chunk async for part in transparency.ExportMyData(request, metadata=caller(role, asking or person))]
     return b"".join(parts)
 

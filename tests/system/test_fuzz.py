@@ -26,8 +26,7 @@ from grpc_status import rpc_status
 
 from dispatcher.core.roles import Role
 from dispatcher.log.verification import verify_log
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from load_tests.load_generator.people.people import RECONNECT_OPTIONS
 from load_tests.load_generator.processes.server import UNLIMITED, ServerProcess, running_server
 from services.calls.contract import METHODS, get_method_path
@@ -212,7 +211,7 @@ class Fuzzer:
         if problem := _problem(draft, code, text, response):
             self.failures.append(f"{problem}: {code} {text:.300}\n  {request}")
 
-    async def _subjects(self, rng: random.Random) -> tuple[courier_pb.Courier, job_pb.Job]:
+    async def _subjects(self, rng: random.Random) -> tuple[pb.Courier, pb.Job]:
         """Look up one of the fuzzer's couriers, and one of its jobs or a recent job."""
         courier_id = person(rng, Role.COURIER)
         if rng.random() < PREPARED_SHARE:
@@ -220,21 +219,21 @@ class Fuzzer:
         courier = await self._courier(courier_id)
         job_id = rng.choice(courier.job_ids or [self._known.pick(rng, "job_id")[0]])
         *_, found = await self._call_valid("JobService/GetJob", job_id=job_id)
-        return courier, found.job if found else job_pb.Job()
+        return courier, found.job if found else pb.Job()
 
-    async def _courier(self, courier_id: str) -> courier_pb.Courier:
+    async def _courier(self, courier_id: str) -> pb.Courier:
         *_, found = await self._call_valid("CourierService/GetCourier", courier_id=courier_id)
-        return found.courier if found else courier_pb.Courier(courier_id=courier_id)
+        return found.courier if found else pb.Courier(courier_id=courier_id)
 
-    async def _give_work(self, rng: random.Random, courier: courier_pb.Courier) -> None:
+    async def _give_work(self, rng: random.Random, courier: pb.Courier) -> None:
         """Make the valid call that brings a courier closer to a job; random requests alone rarely get there."""
         call = partial(self._call_valid, request_id=uuid.uuid4().hex)
         by_courier = partial(call, role=Role.COURIER, caller=courier.courier_id, courier_id=courier.courier_id)
         places = np.random.default_rng(rng.getrandbits(64))
         if courier.offer_id:
-            answer = {"offer_id": courier.offer_id, "answer": courier_pb.ANSWER_ACCEPT}
+            answer = {"offer_id": courier.offer_id, "answer": pb.ANSWER_ACCEPT}
             await by_courier("CourierService/AnswerOffer", answer=answer)
-        elif courier.state in (courier_pb.COURIER_STATE_UNSPECIFIED, courier_pb.COURIER_STATE_OFFLINE):
+        elif courier.state in (pb.COURIER_STATE_UNSPECIFIED, pb.COURIER_STATE_OFFLINE):
             profile = {"vehicle_type": "VEHICLE_TYPE_CAR", "skills": [SKILL]}
             await by_courier(
                 "CourierService/GoOnline", online={"profile": profile, "position": random_position(places)}
@@ -286,7 +285,7 @@ class Fuzzer:
             call.cancel()
             return "OK", "", first or None
 
-        hello = courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id=caller)).SerializeToString()
+        hello = pb.ConnectRequest(hello=pb.Hello(courier_id=caller)).SerializeToString()
         async with self._streaming:
             call = channel.stream_stream(name, None, parse)(iter((hello, data)), **options)
             responses = [response async for response in call]
@@ -306,7 +305,7 @@ def _problem(draft: Draft, code: str, text: str, response: Any) -> str:
     if draft.splices:
         return ""
     violations = [violation.proto for violation in protovalidate.collect_violations(draft.message)]
-    if isinstance(response, courier_pb.ReportLocationsResponse):
+    if isinstance(response, pb.ReportLocationsResponse):
         violations = [found for found in violations if not _is_refused_position(found, response)]
     if violations and code == "OK":
         return f"accepted although {violations[0].message}"
@@ -314,7 +313,7 @@ def _problem(draft: Draft, code: str, text: str, response: Any) -> str:
         return "accepted although a text has a control character"
     fields = [found.field.elements[-1].field_name for found in violations if found.field and found.field.elements]
     changed = [path.last.name for path, _ in draft.changes]
-    if isinstance(draft.message, courier_pb.ConnectRequest) and draft.message.HasField("hello"):
+    if isinstance(draft.message, pb.ConnectRequest) and draft.message.HasField("hello"):
         # It follows the stream's own hello, so it is invalid whatever it contains.
         name = "number" if "number" in fields else "hello"
         is_named = code == "INVALID_ARGUMENT" and f'field: "{name}"' in text
@@ -324,7 +323,7 @@ def _problem(draft: Draft, code: str, text: str, response: Any) -> str:
     return ""
 
 
-def _is_refused_position(violation: Any, response: courier_pb.ReportLocationsResponse) -> bool:
+def _is_refused_position(violation: Any, response: pb.ReportLocationsResponse) -> bool:
     """Return whether a violation is in a position that the response lists as refused, while the call succeeds."""
     last = violation.field.elements[-1]
     return last.has_field("index") and any(last.subscript.value in group.indices for group in response.refused)

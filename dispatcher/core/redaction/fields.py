@@ -16,15 +16,7 @@ from google.protobuf.message import Message
 from dispatcher.core.exhaustive import require_exhaustive
 from dispatcher.core.messages import get_descriptor, resolve_path, walk_fields
 from dispatcher.core.redaction.people import FREE_TEXT_FIELDS, Erased
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import people_service_pb2 as people_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import series_pb2 as series_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 
 class RemovedBy(Flag):
@@ -55,56 +47,56 @@ class _Fields:
     rewritten: bool = False
 
 
-def _is_client(job: job_pb.Job | series_pb.JobSeries, erased: Erased) -> bool:
+def _is_client(job: pb.Job | pb.JobSeries, erased: Erased) -> bool:
     return bool(job.client_id == erased.person_id)
 
 
-def _is_client_or_courier(job: job_pb.Job, erased: Erased) -> bool:
+def _is_client_or_courier(job: pb.Job, erased: Erased) -> bool:
     return erased.person_id in (job.client_id, job.courier_id)
 
 
-def _owns_job_or_is_courier(body: events_pb.ProofAdded, erased: Erased) -> bool:
+def _owns_job_or_is_courier(body: pb.ProofAdded, erased: Erased) -> bool:
     return body.job_id in erased.job_ids or _is_courier(body, erased)
 
 
-def _has_ended_job(job: job_pb.Job, erased: Erased) -> bool:
-    if job.ended_by == job_pb.ACTOR_COURIER:
+def _has_ended_job(job: pb.Job, erased: Erased) -> bool:
+    if job.ended_by == pb.ACTOR_COURIER:
         return bool(job.courier_id == erased.person_id)
-    return job.ended_by == job_pb.ACTOR_CLIENT and _is_client(job, erased)
+    return job.ended_by == pb.ACTOR_CLIENT and _is_client(job, erased)
 
 
 def _is_courier(body: Any, erased: Erased) -> bool:
     return bool(body.courier_id == erased.person_id)
 
 
-def _has_answered(change: job_pb.JobChange, erased: Erased) -> bool:
+def _has_answered(change: pb.JobChange, erased: Erased) -> bool:
     # Keep the reason for a withdrawn change: the market generates it, and would regenerate it on log replay.
-    return change.state != job_pb.JOB_CHANGE_STATE_WITHDRAWN and _is_courier(change, erased)
+    return change.state != pb.JOB_CHANGE_STATE_WITHDRAWN and _is_courier(change, erased)
 
 
-def _owns_job(record: offer_pb.OfferedJob | job_pb.JobChange, erased: Erased) -> bool:
+def _owns_job(record: pb.OfferedJob | pb.JobChange, erased: Erased) -> bool:
     return record.job_id in erased.job_ids
 
 
-def _has_cancelled(body: events_pb.JobCancelled, erased: Erased) -> bool:
-    if body.by == job_pb.ACTOR_COURIER:
+def _has_cancelled(body: pb.JobCancelled, erased: Erased) -> bool:
+    if body.by == pb.ACTOR_COURIER:
         return _is_courier(body, erased)
-    return body.by == job_pb.ACTOR_CLIENT and body.job_id in erased.job_ids
+    return body.by == pb.ACTOR_CLIENT and body.job_id in erased.job_ids
 
 
-def _has_reported_failure(body: events_pb.JobFailed, erased: Erased) -> bool:
-    return body.by in (job_pb.ACTOR_UNSPECIFIED, job_pb.ACTOR_COURIER) and _is_courier(body, erased)
+def _has_reported_failure(body: pb.JobFailed, erased: Erased) -> bool:
+    return body.by in (pb.ACTOR_UNSPECIFIED, pb.ACTOR_COURIER) and _is_courier(body, erased)
 
 
-def _is_rater(rating: rating_pb.Rating, erased: Erased) -> bool:
+def _is_rater(rating: pb.Rating, erased: Erased) -> bool:
     return bool(rating.rater_id == erased.person_id)
 
 
-def _is_person(body: events_pb.ReviewStatementAdded | people_pb.Profile, erased: Erased) -> bool:
+def _is_person(body: pb.ReviewStatementAdded | pb.Profile, erased: Erased) -> bool:
     return bool(body.person_id == erased.person_id)
 
 
-def _is_subject(review: transparency_pb.Review, erased: Erased) -> bool:
+def _is_subject(review: pb.Review, erased: Erased) -> bool:
     return bool(review.subject_id == erased.person_id)
 
 
@@ -120,57 +112,55 @@ _SPEC_PATHS = (
 # Merkle tree leaves omit these fields. Only add fields that are new to the schema: adding an older one would change
 # existing leaves and invalidate the checkpoints and receipts already issued.
 PERSONAL_FIELDS: dict[type[Any], tuple[_Fields, ...]] = {
-    events_pb.Event: (
+    pb.Event: (
         _Fields(("request",), ERASURE, rewritten=True),
         # The checksums and lengths of road legs would reveal the exact positions.
         _Fields(("road_legs",), RETENTION),
     ),
-    events_pb.ErasurePostponed: (_Fields(("request",), ERASURE, rewritten=True),),
+    pb.ErasurePostponed: (_Fields(("request",), ERASURE, rewritten=True),),
     # While an erasure is in progress, this event contains the pseudonym but other events still contain the ID.
-    events_pb.DataAccessed: (_Fields(("subject_ids",), ERASURE, rewritten=True),),
-    types_pb.Position: (_Fields(("latitude", "longitude"), RETENTION, rewritten=True),),
-    events_pb.CourierOnline: (_Fields(("latitude_e7", "longitude_e7"), RETENTION, rewritten=True),),
-    events_pb.RoundSettled: (
-        _Fields(("moved_latitude_e7_deltas", "moved_longitude_e7_deltas"), RETENTION, rewritten=True),
-    ),
-    job_pb.Job: (
+    pb.DataAccessed: (_Fields(("subject_ids",), ERASURE, rewritten=True),),
+    pb.Position: (_Fields(("latitude", "longitude"), RETENTION, rewritten=True),),
+    pb.CourierOnline: (_Fields(("latitude_e7", "longitude_e7"), RETENTION, rewritten=True),),
+    pb.RoundSettled: (_Fields(("moved_latitude_e7_deltas", "moved_longitude_e7_deltas"), RETENTION, rewritten=True),),
+    pb.Job: (
         _Fields((*_STOP_PATHS, "items"), BOTH, _is_client),
         _Fields(("reference",), ERASURE, _is_client),
         _Fields(("stops.reason", "stops.cash_taken.reason"), ERASURE, _is_courier),
         _Fields(("end_reason",), ERASURE, _has_ended_job),
         _Fields(("proofs",), BOTH, _is_client_or_courier),
     ),
-    series_pb.JobSeries: (
+    pb.JobSeries: (
         _Fields(_SPEC_PATHS, BOTH, _is_client),
         _Fields(("spec.reference",), ERASURE, _is_client),
     ),
-    job_pb.JobChange: (
+    pb.JobChange: (
         _Fields((*_STOP_PATHS, "attributes.items"), BOTH, _owns_job),
         _Fields(("attributes.reference",), ERASURE, _owns_job),
         _Fields(("stops.reason", "stops.cash_taken.reason"), ERASURE, _is_courier),
         _Fields(("reason",), ERASURE, _has_answered),
     ),
-    offer_pb.OfferedJob: (_Fields(("pickup.label",), BOTH, _owns_job),),
-    events_pb.JobCancelled: (_Fields(("reason",), ERASURE, _has_cancelled),),
-    events_pb.OfferAnswered: (_Fields(("reason",), ERASURE, _is_courier),),
-    events_pb.ReservationAnswered: (_Fields(("reason",), ERASURE, _is_courier),),
-    events_pb.ReservationEnded: (_Fields(("reason",), ERASURE, _is_courier),),
-    events_pb.StopReported: (_Fields(("reason",), ERASURE, _is_courier),),
-    events_pb.StopReport: (_Fields(("cash.reason",), ERASURE, _is_courier),),
-    events_pb.WorkReportedLate: (_Fields(("reason",), ERASURE, _is_courier),),
-    events_pb.JobReleased: (_Fields(("reason",), ERASURE, _is_courier),),
-    events_pb.JobFailed: (_Fields(("reason",), ERASURE, _has_reported_failure),),
-    events_pb.ProofAdded: (_Fields(("proof",), BOTH, _owns_job_or_is_courier),),
-    events_pb.CourierOffline: (_Fields(("reason",), ERASURE, _is_courier),),
-    events_pb.CourierClosing: (_Fields(("reason",), ERASURE, _is_courier),),
-    courier_pb.Admission: (_Fields(("documents",), ERASURE, _is_courier),),
-    people_pb.Profile: (
+    pb.OfferedJob: (_Fields(("pickup.label",), BOTH, _owns_job),),
+    pb.JobCancelled: (_Fields(("reason",), ERASURE, _has_cancelled),),
+    pb.OfferAnswered: (_Fields(("reason",), ERASURE, _is_courier),),
+    pb.ReservationAnswered: (_Fields(("reason",), ERASURE, _is_courier),),
+    pb.ReservationEnded: (_Fields(("reason",), ERASURE, _is_courier),),
+    pb.StopReported: (_Fields(("reason",), ERASURE, _is_courier),),
+    pb.StopReport: (_Fields(("cash.reason",), ERASURE, _is_courier),),
+    pb.WorkReportedLate: (_Fields(("reason",), ERASURE, _is_courier),),
+    pb.JobReleased: (_Fields(("reason",), ERASURE, _is_courier),),
+    pb.JobFailed: (_Fields(("reason",), ERASURE, _has_reported_failure),),
+    pb.ProofAdded: (_Fields(("proof",), BOTH, _owns_job_or_is_courier),),
+    pb.CourierOffline: (_Fields(("reason",), ERASURE, _is_courier),),
+    pb.CourierClosing: (_Fields(("reason",), ERASURE, _is_courier),),
+    pb.Admission: (_Fields(("documents",), ERASURE, _is_courier),),
+    pb.Profile: (
         _Fields(("display_name", "phone", "place.label", "place", "roles", "columns"), ERASURE, _is_person),
         _Fields(("vehicle", "shares_phone"), ERASURE, _is_person),
     ),
-    rating_pb.Rating: (_Fields(("comment", "tags"), ERASURE, _is_rater),),
-    events_pb.ReviewStatementAdded: (_Fields(("statement",), ERASURE, _is_person),),
-    transparency_pb.Review: (_Fields(("statement",), ERASURE, _is_subject),),
+    pb.Rating: (_Fields(("comment", "tags"), ERASURE, _is_rater),),
+    pb.ReviewStatementAdded: (_Fields(("statement",), ERASURE, _is_person),),
+    pb.Review: (_Fields(("statement",), ERASURE, _is_subject),),
 }
 
 
@@ -202,7 +192,7 @@ def _iter_fields_at(message: Descriptor, path: str) -> Iterator[str]:
     if field_type is not None:
         yield from _iter_text_fields(field_type)
     elif field_name in FREE_TEXT_FIELDS:
-        prefix = holder if message is types_pb.Place.DESCRIPTOR else message.name
+        prefix = holder if message is pb.Place.DESCRIPTOR else message.name
         yield f"{prefix}.{field_name}"
 
 
@@ -210,13 +200,9 @@ def _iter_text_fields(record: Descriptor) -> Iterator[str]:
     """Yield every free-text field nested in a message type, named as in ``_iter_fields_at``."""
     for field in walk_fields(record):
         message = field.containing_type
-        if field.message_type is types_pb.Place.DESCRIPTOR:
+        if field.message_type is pb.Place.DESCRIPTOR:
             yield f"{message.name}.{field.name}.label"
-        elif (
-            field.name in FREE_TEXT_FIELDS
-            and field.type == field.TYPE_STRING
-            and message is not types_pb.Place.DESCRIPTOR
-        ):
+        elif field.name in FREE_TEXT_FIELDS and field.type == field.TYPE_STRING and message is not pb.Place.DESCRIPTOR:
             yield f"{message.name}.{field.name}"
 
 
@@ -230,7 +216,7 @@ require_exhaustive(
         for path in group.paths
         for name in _iter_fields_at(message.DESCRIPTOR, path)
     },
-    _iter_text_fields(get_descriptor(events_pb.Event)),
+    _iter_text_fields(get_descriptor(pb.Event)),
     "texts that the erasure of a person removes",
     without={
         # Only in responses.

@@ -6,8 +6,7 @@ from dataclasses import dataclass
 
 from dispatcher.core.exhaustive import require_exhaustive
 from dispatcher.core.messages import get_descriptor, walk_fields
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import pb
 
 # Protobuf fields that contain person IDs. Only these are replaced with the pseudonym.
 PERSON_ID_FIELDS = frozenset(
@@ -155,7 +154,7 @@ IMPERSONAL_FIELDS = require_exhaustive(
     ),
     {
         field.name
-        for field in walk_fields(get_descriptor(events_pb.Event), get_descriptor(snapshot_pb.MarketSnapshot))
+        for field in walk_fields(get_descriptor(pb.Event), get_descriptor(pb.MarketSnapshot))
         if field.type == field.TYPE_STRING
     },
     "text fields that name nobody, for the erasure of people",

@@ -14,15 +14,12 @@ from dispatcher.core.ids import SEPARATOR, hash_erased_call
 from dispatcher.core.messages import Record, get_descriptor, iter_submessages, walk_fields
 from dispatcher.core.redaction.fields import remove_texts
 from dispatcher.core.redaction.people import PERSON_ID_FIELDS, Erased
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 
 # --- Requests recorded in events
 
 
-def _redact_request(event: events_pb.Event, erased: Erased) -> None:
+def _redact_request(event: pb.Event, erased: Erased) -> None:
     """Reduce an event's request to a hash if the person made it. Otherwise, replace their ID with the pseudonym.
 
     The hash lets the market reject a retry, which would store the person's data again. The erasure request itself is
@@ -41,7 +38,7 @@ def _redact_request(event: events_pb.Event, erased: Erased) -> None:
         event.request.subject_id = erased.pseudonym
 
 
-def _find_caller(event: events_pb.Event, erased: Erased) -> str:
+def _find_caller(event: pb.Event, erased: Erased) -> str:
     """Return the ID of the caller who made an event's request, or an empty string if it is unknown."""
     body = event.WhichOneof("body") or ""
     author = EVENT_KINDS[body].author
@@ -52,14 +49,14 @@ def _find_caller(event: events_pb.Event, erased: Erased) -> str:
     return build_path_reader(author)(getattr(event, body))[0]
 
 
-def _find_cancellation_caller(event: events_pb.Event, erased: Erased) -> str:
+def _find_cancellation_caller(event: pb.Event, erased: Erased) -> str:
     body = event.job_cancelled
-    if body.by != job_pb.ACTOR_CLIENT:
+    if body.by != pb.ACTOR_CLIENT:
         return body.courier_id
     return erased.person_id if body.job_id in erased.job_ids else ""
 
 
-def _find_answer_caller(event: events_pb.Event, erased: Erased) -> str:
+def _find_answer_caller(event: pb.Event, erased: Erased) -> str:
     """Return who answered or withdrew an offer: its courier, or the client who cancelled one of its jobs."""
     body = event.offer_answered
     subject_id = event.request.subject_id
@@ -68,14 +65,14 @@ def _find_answer_caller(event: events_pb.Event, erased: Erased) -> str:
     return erased.person_id if subject_id in erased.job_ids else ""
 
 
-def _find_review_caller(event: events_pb.Event, _erased: Erased) -> str:
+def _find_review_caller(event: pb.Event, _erased: Erased) -> str:
     review = event.review_opened.review
-    if review.kind == transparency_pb.REVIEW_KIND_STANDING:
+    if review.kind == pb.REVIEW_KIND_STANDING:
         return review.decided_by.split(SEPARATOR)[0]
     return review.subject_id
 
 
-_AUTHORS: dict[str, Callable[[events_pb.Event, Erased], str]] = require_exhaustive(
+_AUTHORS: dict[str, Callable[[pb.Event, Erased], str]] = require_exhaustive(
     {
         "job_cancelled": _find_cancellation_caller,
         "offer_answered": _find_answer_caller,
@@ -86,10 +83,10 @@ _AUTHORS: dict[str, Callable[[events_pb.Event, Erased], str]] = require_exhausti
     "functions that derive who made the call of an event",
 )
 _ABOUT_PEOPLE = frozenset(body for body, kind in EVENT_KINDS.items() if kind.about_person)
-_ANSWERS = (courier_pb.OFFER_OUTCOME_ACCEPTED, courier_pb.OFFER_OUTCOME_DECLINED)
+_ANSWERS = (pb.OFFER_OUTCOME_ACCEPTED, pb.OFFER_OUTCOME_DECLINED)
 
 
-def _subject_is_person(event: events_pb.Event) -> bool:
+def _subject_is_person(event: pb.Event) -> bool:
     """Return whether the request's ``subject_id`` refers to a person."""
     if event.HasField("operator_acted"):  # the subject may be a job or zone that happens to share the person's ID
         intervention = event.operator_acted.intervention
@@ -108,7 +105,7 @@ LAST_OPENING_SEQUENCE = 3
 
 def redact_record(record: Record, erased: Erased) -> Record:
     """Redact a person's data from a record in place, and return the record."""
-    if isinstance(record, events_pb.Event):
+    if isinstance(record, pb.Event):
         _redact_request(record, erased)
         if is_opening(record):
             return record
@@ -116,7 +113,7 @@ def redact_record(record: Record, erased: Erased) -> Record:
     record.DiscardUnknownFields()  # type: ignore[attr-defined]  # they could contain anyone's data
     remove_texts(record, erased)
     for submessage in iter_submessages(record):
-        if not isinstance(submessage, events_pb.Request):
+        if not isinstance(submessage, pb.Request):
             redact_record(submessage, erased)
 
     for field, value in record.ListFields():
@@ -147,12 +144,12 @@ def iter_person_ids(record: Message) -> Iterator[str]:
 @cache
 def _may_name_people(descriptor: Descriptor) -> bool:
     """Return whether a message type can contain person IDs. Skip requests, which only repeat their event's IDs."""
-    if descriptor.full_name == get_descriptor(events_pb.Request).full_name:
+    if descriptor.full_name == get_descriptor(pb.Request).full_name:
         return False
     return any(field.name in PERSON_ID_FIELDS for field in walk_fields(descriptor))
 
 
-def is_opening(event: events_pb.Event) -> bool:
+def is_opening(event: pb.Event) -> bool:
     """Return whether an event sets the market's initial policy or zones, in which case its operator is not a person."""
     body = event.WhichOneof("body")
     return (

@@ -10,57 +10,53 @@ from dispatcher.explain.sentences import join_sentences
 from dispatcher.explain.timeline import jobs, people, scheduling
 from dispatcher.explain.timeline.subjects import get_history_job_ids
 from dispatcher.languages import N_
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import operations_lists_pb2 as lists_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 
 _ACTIONS = require_exhaustive(
     {
-        transparency_pb.INTERVENTION_KIND_CANCEL_JOB: N_("{operator} cancelled the job."),
-        transparency_pb.INTERVENTION_KIND_SEND_NOTICE: N_("{operator} sent a message."),
-        transparency_pb.INTERVENTION_KIND_ASSIGN_JOB: N_("{operator} assigned the job."),
-        transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB: N_("{operator} unassigned the job."),
-        transparency_pb.INTERVENTION_KIND_REASSIGN_JOB: N_("{operator} reassigned the job to another courier."),
-        transparency_pb.INTERVENTION_KIND_RETRY_MATCHING: N_("{operator} restarted matching for the job."),
-        transparency_pb.INTERVENTION_KIND_CHANGE_STOP: N_("{operator} corrected a stop."),
-        transparency_pb.INTERVENTION_KIND_EDIT_JOB: N_("{operator} edited the job."),
-        transparency_pb.INTERVENTION_KIND_END_SHIFT: N_("{operator} ended the shift."),
-        transparency_pb.INTERVENTION_KIND_COMPLETE_JOB: N_("{operator} marked the job as completed."),
-        transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT: N_("{operator} accepted a delayed report."),
-        transparency_pb.INTERVENTION_KIND_REFUSE_REPORT: N_("{operator} rejected a delayed report."),
-        transparency_pb.INTERVENTION_KIND_RECORD_STEP: N_("{operator} recorded progress on the job."),
-        transparency_pb.INTERVENTION_KIND_REQUEUE_JOB: N_("{operator} put the expired job back in the queue."),
-        transparency_pb.INTERVENTION_KIND_HAND_OVER_ROUTE: N_("{operator} gave the route to another courier."),
-        transparency_pb.INTERVENTION_KIND_MARK_RESOLVED: N_("{operator} marked a problem as resolved."),
-        transparency_pb.INTERVENTION_KIND_HAND_OVER_JOB: N_("{operator} arranged a handover."),
-        transparency_pb.INTERVENTION_KIND_ADJUST_PAY: N_("{operator} adjusted the pay."),
-        transparency_pb.INTERVENTION_KIND_CORRECT_SHIFT: N_("{operator} corrected the timesheet."),
-        transparency_pb.INTERVENTION_KIND_REFUND: N_("{operator} issued a refund."),
-        transparency_pb.INTERVENTION_KIND_CORRECT_CASH: N_("{operator} corrected the cash amount."),
-        transparency_pb.INTERVENTION_KIND_CORRECT_FARE: N_("{operator} corrected the fare."),
-        transparency_pb.INTERVENTION_KIND_ADD_CHARGE: N_("{operator} added a charge."),
-        transparency_pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY: N_("{operator} marked the job as not delivered."),
-        transparency_pb.INTERVENTION_KIND_ADMIT_COURIER: N_("{operator} approved the courier."),
-        transparency_pb.INTERVENTION_KIND_SUSPEND_ADMISSION: N_(
-            "{operator} asked for the courier's approval to be reviewed."
-        ),
-        transparency_pb.INTERVENTION_KIND_PAUSE_INTAKE: N_("{operator} paused new jobs in a zone."),
-        transparency_pb.INTERVENTION_KIND_RESUME_INTAKE: N_("{operator} reopened a zone to new jobs."),
-        transparency_pb.INTERVENTION_KIND_SETTLE_ACCOUNT: N_("{operator} recorded a payment."),
-        transparency_pb.INTERVENTION_KIND_RELEASE_ACCOUNT: N_("{operator} wrote off a balance."),
-        transparency_pb.INTERVENTION_KIND_NET_ACCOUNTS: N_("{operator} offset one account balance against another."),
-        transparency_pb.INTERVENTION_KIND_REVERSE_ENTRY: N_("{operator} reversed an entry."),
-        transparency_pb.INTERVENTION_KIND_SET_CLIENT_LIMITS: N_("{operator} set a client's limits."),
-        transparency_pb.INTERVENTION_KIND_SET_CLIENT_TARIFF: N_("{operator} set a client's tariff."),
-        transparency_pb.INTERVENTION_KIND_PIN_SERIES: N_("{operator} reserved a series of jobs for the courier."),
-        transparency_pb.INTERVENTION_KIND_UNPIN_SERIES: N_("{operator} removed the courier from a series of jobs."),
+        pb.INTERVENTION_KIND_CANCEL_JOB: N_("{operator} cancelled the job."),
+        pb.INTERVENTION_KIND_SEND_NOTICE: N_("{operator} sent a message."),
+        pb.INTERVENTION_KIND_ASSIGN_JOB: N_("{operator} assigned the job."),
+        pb.INTERVENTION_KIND_UNASSIGN_JOB: N_("{operator} unassigned the job."),
+        pb.INTERVENTION_KIND_REASSIGN_JOB: N_("{operator} reassigned the job to another courier."),
+        pb.INTERVENTION_KIND_RETRY_MATCHING: N_("{operator} restarted matching for the job."),
+        pb.INTERVENTION_KIND_CHANGE_STOP: N_("{operator} corrected a stop."),
+        pb.INTERVENTION_KIND_EDIT_JOB: N_("{operator} edited the job."),
+        pb.INTERVENTION_KIND_END_SHIFT: N_("{operator} ended the shift."),
+        pb.INTERVENTION_KIND_COMPLETE_JOB: N_("{operator} marked the job as completed."),
+        pb.INTERVENTION_KIND_ACCEPT_REPORT: N_("{operator} accepted a delayed report."),
+        pb.INTERVENTION_KIND_REFUSE_REPORT: N_("{operator} rejected a delayed report."),
+        pb.INTERVENTION_KIND_RECORD_STEP: N_("{operator} recorded progress on the job."),
+        pb.INTERVENTION_KIND_REQUEUE_JOB: N_("{operator} put the expired job back in the queue."),
+        pb.INTERVENTION_KIND_HAND_OVER_ROUTE: N_("{operator} gave the route to another courier."),
+        pb.INTERVENTION_KIND_MARK_RESOLVED: N_("{operator} marked a problem as resolved."),
+        pb.INTERVENTION_KIND_HAND_OVER_JOB: N_("{operator} arranged a handover."),
+        pb.INTERVENTION_KIND_ADJUST_PAY: N_("{operator} adjusted the pay."),
+        pb.INTERVENTION_KIND_CORRECT_SHIFT: N_("{operator} corrected the timesheet."),
+        pb.INTERVENTION_KIND_REFUND: N_("{operator} issued a refund."),
+        pb.INTERVENTION_KIND_CORRECT_CASH: N_("{operator} corrected the cash amount."),
+        pb.INTERVENTION_KIND_CORRECT_FARE: N_("{operator} corrected the fare."),
+        pb.INTERVENTION_KIND_ADD_CHARGE: N_("{operator} added a charge."),
+        pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY: N_("{operator} marked the job as not delivered."),
+        pb.INTERVENTION_KIND_ADMIT_COURIER: N_("{operator} approved the courier."),
+        pb.INTERVENTION_KIND_SUSPEND_ADMISSION: N_("{operator} asked for the courier's approval to be reviewed."),
+        pb.INTERVENTION_KIND_PAUSE_INTAKE: N_("{operator} paused new jobs in a zone."),
+        pb.INTERVENTION_KIND_RESUME_INTAKE: N_("{operator} reopened a zone to new jobs."),
+        pb.INTERVENTION_KIND_SETTLE_ACCOUNT: N_("{operator} recorded a payment."),
+        pb.INTERVENTION_KIND_RELEASE_ACCOUNT: N_("{operator} wrote off a balance."),
+        pb.INTERVENTION_KIND_NET_ACCOUNTS: N_("{operator} offset one account balance against another."),
+        pb.INTERVENTION_KIND_REVERSE_ENTRY: N_("{operator} reversed an entry."),
+        pb.INTERVENTION_KIND_SET_CLIENT_LIMITS: N_("{operator} set a client's limits."),
+        pb.INTERVENTION_KIND_SET_CLIENT_TARIFF: N_("{operator} set a client's tariff."),
+        pb.INTERVENTION_KIND_PIN_SERIES: N_("{operator} reserved a series of jobs for the courier."),
+        pb.INTERVENTION_KIND_UNPIN_SERIES: N_("{operator} removed the courier from a series of jobs."),
     },
-    get_enum_numbers(transparency_pb.InterventionKind),
+    get_enum_numbers(pb.InterventionKind),
     "sentences about interventions",
 )
 
 
-def describe_event(event: events_pb.Event, kind: str, narrator: Narrator) -> str:
+def describe_event(event: pb.Event, kind: str, narrator: Narrator) -> str:
     """Return a sentence describing an event, not necessarily capitalised. ``kind`` is the name of its body field."""
     describe = SENTENCES.get(kind)
     # Events without a dedicated sentence still appear in the history.
@@ -74,10 +70,10 @@ def describe_event(event: events_pb.Event, kind: str, narrator: Narrator) -> str
     return sentence
 
 
-def _describe_intervention(body: events_pb.OperatorActed, narrator: Narrator) -> str:
+def _describe_intervention(body: pb.OperatorActed, narrator: Narrator) -> str:
     intervention = body.intervention
     messages = [_ACTIONS.get(intervention.kind, N_("{operator} intervened."))]
-    if intervention.mode == transparency_pb.ASSIGNMENT_MODE_OFFER:
+    if intervention.mode == pb.ASSIGNMENT_MODE_OFFER:
         messages = [N_("{operator} offered the job.")]
 
     if intervention.notice:
@@ -184,13 +180,13 @@ SENTENCES: dict[str, Describe] = require_known_keys(
 )
 
 
-def build_timeline_entry(event: events_pb.Event, narrator: Narrator) -> lists_pb.TimelineEntry:
+def build_timeline_entry(event: pb.Event, narrator: Narrator) -> pb.TimelineEntry:
     """Build the timeline entry for an event. This resets ``narrator.ids``, the people mentioned so far."""
     kind = str(event.WhichOneof("body"))
     narrator.ids.clear()
     sentence = describe_event(event, kind, narrator)
 
-    return lists_pb.TimelineEntry(
+    return pb.TimelineEntry(
         time=timestamp(event_occurred_us(event, kind)),
         sequence=event.sequence,
         event=kind,

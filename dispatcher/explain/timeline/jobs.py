@@ -29,36 +29,33 @@ from dispatcher.market.job_model.stops import (
     get_stop,
 )
 from dispatcher.market.shared.plausibility import describe_flag
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 _ANSWERS = {
-    courier_pb.OFFER_OUTCOME_ACCEPTED: N_("{courier} accepted the offer."),
-    courier_pb.OFFER_OUTCOME_DECLINED: N_("{courier} declined the offer."),
-    courier_pb.OFFER_OUTCOME_TIMED_OUT: N_("{courier} didn't respond to the offer in time."),
-    courier_pb.OFFER_OUTCOME_TAKEN: N_("{courier} was also offered the job, but another courier accepted first."),
+    pb.OFFER_OUTCOME_ACCEPTED: N_("{courier} accepted the offer."),
+    pb.OFFER_OUTCOME_DECLINED: N_("{courier} declined the offer."),
+    pb.OFFER_OUTCOME_TIMED_OUT: N_("{courier} didn't respond to the offer in time."),
+    pb.OFFER_OUTCOME_TAKEN: N_("{courier} was also offered the job, but another courier accepted first."),
 }
-_SECOND_ATTEMPT = job_pb.FOLLOW_UP_KIND_SECOND_ATTEMPT
-_RETURN = job_pb.FOLLOW_UP_KIND_RETURN
+_SECOND_ATTEMPT = pb.FOLLOW_UP_KIND_SECOND_ATTEMPT
+_RETURN = pb.FOLLOW_UP_KIND_RETURN
 # Keyed by the follow-up to a failed stop and the actor who chose it.
 _FOLLOW_UPS = {
-    (_SECOND_ATTEMPT, job_pb.ACTOR_RULE): N_("Nobody answered the door, so the courier will try again."),
-    (_SECOND_ATTEMPT, job_pb.ACTOR_COURIER): N_("{courier} chose to make a second attempt."),
-    (_SECOND_ATTEMPT, job_pb.ACTOR_OPERATOR): N_("An operator arranged a second attempt."),
-    (_SECOND_ATTEMPT, job_pb.ACTOR_CLIENT): N_("The client asked for a second attempt."),
-    (_RETURN, job_pb.ACTOR_CLIENT): N_("The client asked for the goods to be returned."),
-    (_RETURN, job_pb.ACTOR_RULE): N_("The goods couldn't be delivered and will be returned."),
-    (_RETURN, job_pb.ACTOR_COURIER): N_("{courier} chose to return the goods."),
-    (_RETURN, job_pb.ACTOR_OPERATOR): N_("An operator arranged for the goods to be returned."),
+    (_SECOND_ATTEMPT, pb.ACTOR_RULE): N_("Nobody answered the door, so the courier will try again."),
+    (_SECOND_ATTEMPT, pb.ACTOR_COURIER): N_("{courier} chose to make a second attempt."),
+    (_SECOND_ATTEMPT, pb.ACTOR_OPERATOR): N_("An operator arranged a second attempt."),
+    (_SECOND_ATTEMPT, pb.ACTOR_CLIENT): N_("The client asked for a second attempt."),
+    (_RETURN, pb.ACTOR_CLIENT): N_("The client asked for the goods to be returned."),
+    (_RETURN, pb.ACTOR_RULE): N_("The goods couldn't be delivered and will be returned."),
+    (_RETURN, pb.ACTOR_COURIER): N_("{courier} chose to return the goods."),
+    (_RETURN, pb.ACTOR_OPERATOR): N_("An operator arranged for the goods to be returned."),
 }
 
 
 # --- Payments
 
 
-def describe_payments(postings: types_pb.Postings, narrator: Narrator) -> str:
+def describe_payments(postings: pb.Postings, narrator: Narrator) -> str:
     """Describe what each client and courier pays or receives, including transfers that change their balance."""
     amounts: Counter[tuple[str, str]] = Counter()
     roles = {CLIENT: Role.CLIENT, COURIER: Role.COURIER}
@@ -90,7 +87,7 @@ def describe_payments(postings: types_pb.Postings, narrator: Narrator) -> str:
     return join_sentences(*map(capitalise, texts))
 
 
-def describe_top_up(line: types_pb.PriceLine, currency: str, narrator: Narrator) -> str:
+def describe_top_up(line: pb.PriceLine, currency: str, narrator: Narrator) -> str:
     """Describe a top-up to the pay floor, or return an empty string if it is zero."""
     if not line.minor_units:
         return ""
@@ -108,7 +105,7 @@ def describe_reason(reason: str, narrator: Narrator) -> str:
     return narrator.gettext("Reason: {reason}", reason=reason) if reason else ""
 
 
-def describe_quote(body: events_pb.JobQuoted, narrator: Narrator) -> str:
+def describe_quote(body: pb.JobQuoted, narrator: Narrator) -> str:
     job = body.job
     message = N_("{client} was quoted {fare} for {trip}.")
     return join_sentences(
@@ -118,7 +115,7 @@ def describe_quote(body: events_pb.JobQuoted, narrator: Narrator) -> str:
     )
 
 
-def _describe_arrival(job: job_pb.Job, narrator: Narrator) -> str:
+def _describe_arrival(job: pb.Job, narrator: Narrator) -> str:
     if not job.HasField("arrival") or job.stops[LAST].HasField("before"):  # the client's deadline is the promise
         return ""
 
@@ -140,10 +137,10 @@ def _describe_arrival(job: job_pb.Job, narrator: Narrator) -> str:
     )
 
 
-def describe_placement(body: events_pb.JobPlaced, narrator: Narrator) -> str:
+def describe_placement(body: pb.JobPlaced, narrator: Narrator) -> str:
     job = body.job
     message = N_("{client} ordered {trip} for {fare}.")
-    if job.state == job_pb.JOB_STATE_SCHEDULED:
+    if job.state == pb.JOB_STATE_SCHEDULED:
         message = N_("{client} ordered {trip} for {fare}, scheduled for {time}.")
     trip = _describe_trip(job, narrator)
     texts = [
@@ -170,7 +167,7 @@ def describe_placement(body: events_pb.JobPlaced, narrator: Narrator) -> str:
     )
 
 
-def describe_queueing(body: events_pb.JobQueued, narrator: Narrator) -> str:
+def describe_queueing(body: pb.JobQueued, narrator: Narrator) -> str:
     if body.HasField("job"):
         return narrator.gettext("The expired job was put back in the queue.")
     if not body.HasField("expected_wait"):
@@ -180,21 +177,21 @@ def describe_queueing(body: events_pb.JobQueued, narrator: Narrator) -> str:
     )
 
 
-def describe_expiry(body: events_pb.JobExpired, narrator: Narrator) -> str:
+def describe_expiry(body: pb.JobExpired, narrator: Narrator) -> str:
     return join_sentences(narrator.gettext("The job expired."), describe_reason(body.reason, narrator))
 
 
-def describe_cancellation(body: events_pb.JobCancelled, narrator: Narrator) -> str:
+def describe_cancellation(body: pb.JobCancelled, narrator: Narrator) -> str:
     messages = {
-        job_pb.ACTOR_COURIER: N_("{courier} cancelled the job."),
-        job_pb.ACTOR_CLIENT: N_("The client cancelled the job."),
-        job_pb.ACTOR_OPERATOR: N_("An operator cancelled the job."),
+        pb.ACTOR_COURIER: N_("{courier} cancelled the job."),
+        pb.ACTOR_CLIENT: N_("The client cancelled the job."),
+        pb.ACTOR_OPERATOR: N_("An operator cancelled the job."),
     }
     message = messages.get(body.by, N_("The job was cancelled automatically under the policy."))
     return _describe_with_fault(message, body, narrator)
 
 
-def describe_ready_report(body: events_pb.ReadyReported, narrator: Narrator) -> str:
+def describe_ready_report(body: pb.ReadyReported, narrator: Narrator) -> str:
     reporters: dict[str, str] = {Role.OPERATOR: N_("an operator"), Role.VENDOR: N_("the vendor")}
     who = reporters.get(body.role, N_("the client"))
 
@@ -204,12 +201,12 @@ def describe_ready_report(body: events_pb.ReadyReported, narrator: Narrator) -> 
     return narrator.gettext(message, who=narrator.gettext(who), time=body.ready_time)
 
 
-def describe_stop_change(body: events_pb.StopChanged, narrator: Narrator) -> str:
+def describe_stop_change(body: pb.StopChanged, narrator: Narrator) -> str:
     job = body.job
     if body.gives_up and not body.follow_up:
         sentence = narrator.gettext("{courier} can't continue and still has the goods.", courier=job.courier_id)
         return join_sentences(sentence, describe_reason(job.stops[LAST].reason, narrator))
-    if not body.stop_id and any(line.kind == types_pb.PRICE_LINE_KIND_METER for line in job.fare.lines):
+    if not body.stop_id and any(line.kind == pb.PRICE_LINE_KIND_METER for line in job.fare.lines):
         return narrator.gettext("The fare is now {fare}.", fare=job.fare.total)
     if not body.stop_id:  # a quoted change
         return _describe_new_route(job, narrator)
@@ -222,13 +219,13 @@ def describe_stop_change(body: events_pb.StopChanged, narrator: Narrator) -> str
         return narrator.gettext(message, stop=name, place=label)
 
     texts = [narrator.gettext(_FOLLOW_UPS[body.follow_up, body.by], courier=job.courier_id)]
-    if label and body.by != job_pb.ACTOR_RULE:
+    if label and body.by != pb.ACTOR_RULE:
         texts.append(narrator.gettext("The address is {place}.", place=label))
     texts.append(narrator.gettext("The fare is now {fare}.", fare=job.fare.total))
     return join_sentences(*texts)
 
 
-def _describe_new_route(job: job_pb.Job, narrator: Narrator) -> str:
+def _describe_new_route(job: pb.Job, narrator: Narrator) -> str:
     if label := job.stops[LAST].place.label:
         trip = narrator.gettext("The trip now goes to {place}", place=label)
     else:
@@ -241,7 +238,7 @@ def _describe_new_route(job: job_pb.Job, narrator: Narrator) -> str:
     return join_sentences(sentence, estimate) + sentences.describe_pickup_change(job.change, narrator.language)
 
 
-def describe_change_quote(body: events_pb.ChangeQuoted, narrator: Narrator) -> str:
+def describe_change_quote(body: pb.ChangeQuoted, narrator: Narrator) -> str:
     change = body.change
     message = N_("{client} got a quote for a change, which would take the fare from {before} to {after}.")
     if change.by_operator:
@@ -260,37 +257,37 @@ def describe_change_quote(body: events_pb.ChangeQuoted, narrator: Narrator) -> s
     return join_sentences(sentence, narrator.gettext("This change isn't possible: {obstacles}.", obstacles=obstacles))
 
 
-def describe_accepted_change(body: events_pb.ChangeAccepted, narrator: Narrator) -> str:
+def describe_accepted_change(body: pb.ChangeAccepted, narrator: Narrator) -> str:
     change = body.change
     message = N_("{client} changed the job.")
-    if change.state == job_pb.JOB_CHANGE_STATE_ASKED:
+    if change.state == pb.JOB_CHANGE_STATE_ASKED:
         message = N_("{client} asked to change the job, and {courier} has until {time} to respond.")
     return narrator.gettext(message, client=body.client_id, courier=change.courier_id, time=change.expire_time)
 
 
-def describe_change_answer(body: events_pb.ChangeAnswered, narrator: Narrator) -> str:
+def describe_change_answer(body: pb.ChangeAnswered, narrator: Narrator) -> str:
     change = body.change
     messages = {
-        job_pb.JOB_CHANGE_STATE_MADE: N_("{courier} agreed to the change."),
-        job_pb.JOB_CHANGE_STATE_DECLINED: N_("{courier} declined the change."),
-        job_pb.JOB_CHANGE_STATE_TIMED_OUT: N_("{courier} didn't respond to the change request in time."),
+        pb.JOB_CHANGE_STATE_MADE: N_("{courier} agreed to the change."),
+        pb.JOB_CHANGE_STATE_DECLINED: N_("{courier} declined the change."),
+        pb.JOB_CHANGE_STATE_TIMED_OUT: N_("{courier} didn't respond to the change request in time."),
     }
     message = messages.get(change.state, N_("The change was no longer possible."))
     if change.by_driver:
         message = N_("{courier} updated the fare at the end of the ride.")
 
-    reason = "" if change.state == job_pb.JOB_CHANGE_STATE_TIMED_OUT else change.reason
+    reason = "" if change.state == pb.JOB_CHANGE_STATE_TIMED_OUT else change.reason
     return join_sentences(narrator.gettext(message, courier=change.courier_id), describe_reason(reason, narrator))
 
 
-def describe_release(body: events_pb.JobReleased, narrator: Narrator) -> str:
+def describe_release(body: pb.JobReleased, narrator: Narrator) -> str:
     # With these faults, an operator or a rule may have taken the job from the courier.
-    if body.fault in (job_pb.FAULT_NOBODY, job_pb.FAULT_PLATFORM):
+    if body.fault in (pb.FAULT_NOBODY, pb.FAULT_PLATFORM):
         return _describe_with_fault(N_("{courier} was released from the job before the pickup."), body, narrator)
     return _describe_with_fault(N_("{courier} gave the job back before the pickup."), body, narrator)
 
 
-def describe_handover(body: events_pb.JobHandedOver, narrator: Narrator) -> str:
+def describe_handover(body: pb.JobHandedOver, narrator: Narrator) -> str:
     message = N_("{courier} is handing over the job after {distance}.")
     sentence = narrator.gettext(
         message, courier=body.courier_id, distance=narrator.format_distance(body.distance_metres)
@@ -298,22 +295,22 @@ def describe_handover(body: events_pb.JobHandedOver, narrator: Narrator) -> str:
     return join_sentences(sentence, describe_payments(body.postings, narrator))
 
 
-def describe_failure(body: events_pb.JobFailed, narrator: Narrator) -> str:
+def describe_failure(body: pb.JobFailed, narrator: Narrator) -> str:
     if body.returned:
         sentence = narrator.gettext("{courier} returned the goods.", courier=body.courier_id)
         return join_sentences(sentence, describe_payments(body.postings, narrator))
 
     messages = {
-        job_pb.ACTOR_RULE: N_("The system ended the job after losing contact with {courier}."),
-        job_pb.ACTOR_OPERATOR: N_("An operator ended the job after the pickup."),
+        pb.ACTOR_RULE: N_("The system ended the job after losing contact with {courier}."),
+        pb.ACTOR_OPERATOR: N_("An operator ended the job after the pickup."),
     }
     message = messages.get(body.by, N_("{courier} reported that the job failed after the pickup."))
     return _describe_with_fault(message, body, narrator)
 
 
-def describe_stop_report(body: events_pb.StopReported, narrator: Narrator) -> str:
+def describe_stop_report(body: pb.StopReported, narrator: Narrator) -> str:
     stop = sentences.name_stop(body.purpose, body.stop, narrator.language)
-    if body.step == courier_pb.PROGRESS_STEP_FAILED:
+    if body.step == pb.PROGRESS_STEP_FAILED:
         if body.nobody_there:
             sentence = narrator.gettext(
                 "Nobody was there when {courier} reached {stop}.", courier=body.courier_id, stop=stop
@@ -323,9 +320,9 @@ def describe_stop_report(body: events_pb.StopReported, narrator: Narrator) -> st
         return join_sentences(sentence, describe_reason(body.reason, narrator))
 
     messages = {
-        courier_pb.PROGRESS_STEP_COMPLETED: N_("{courier} completed {stop}."),
-        courier_pb.PROGRESS_STEP_TRY_AGAIN: _FOLLOW_UPS[_SECOND_ATTEMPT, job_pb.ACTOR_COURIER],
-        courier_pb.PROGRESS_STEP_RETURN: _FOLLOW_UPS[_RETURN, job_pb.ACTOR_COURIER],
+        pb.PROGRESS_STEP_COMPLETED: N_("{courier} completed {stop}."),
+        pb.PROGRESS_STEP_TRY_AGAIN: _FOLLOW_UPS[_SECOND_ATTEMPT, pb.ACTOR_COURIER],
+        pb.PROGRESS_STEP_RETURN: _FOLLOW_UPS[_RETURN, pb.ACTOR_COURIER],
     }
     message = messages.get(body.step, N_("{courier} arrived at {stop}."))
 
@@ -333,45 +330,45 @@ def describe_stop_report(body: events_pb.StopReported, narrator: Narrator) -> st
     return join_sentences(sentence, describe_payments(body.postings, narrator))
 
 
-def describe_completion(body: events_pb.JobCompleted, narrator: Narrator) -> str:
+def describe_completion(body: pb.JobCompleted, narrator: Narrator) -> str:
     sentence = narrator.gettext("{courier} completed the job.", courier=body.courier_id)
     return join_sentences(sentence, describe_payments(body.postings, narrator))
 
 
-def describe_keeping(body: events_pb.GoodsKept, narrator: Narrator) -> str:
+def describe_keeping(body: pb.GoodsKept, narrator: Narrator) -> str:
     messages = {
-        job_pb.GOODS_KEEPER_COURIER: N_("{courier} is keeping the goods for job {job} until their next shift."),
-        job_pb.GOODS_KEEPER_DEPOT: N_("{courier} left the goods for job {job} at the depot."),
+        pb.GOODS_KEEPER_COURIER: N_("{courier} is keeping the goods for job {job} until their next shift."),
+        pb.GOODS_KEEPER_DEPOT: N_("{courier} left the goods for job {job} at the depot."),
     }
     message = messages.get(body.keeper, N_("{courier} is back on the road with the goods for job {job}."))
     return narrator.gettext(message, courier=body.courier_id, job=body.job_id)
 
 
-def describe_proof(body: events_pb.ProofAdded, narrator: Narrator) -> str:
+def describe_proof(body: pb.ProofAdded, narrator: Narrator) -> str:
     if not body.HasField("proof"):
         return narrator.gettext("{courier} added proof of delivery, which was later deleted.", courier=body.courier_id)
 
-    kind = narrator.format_choice(job_pb.ProofKind, body.proof.kind)
+    kind = narrator.format_choice(pb.ProofKind, body.proof.kind)
     return narrator.gettext("{courier} added a {kind}.", courier=body.courier_id, kind=kind)
 
 
-def describe_expense(body: events_pb.ExpenseAdded, narrator: Narrator) -> str:
-    kind = narrator.format_choice(job_pb.ExpenseKind, body.expense.kind)
+def describe_expense(body: pb.ExpenseAdded, narrator: Narrator) -> str:
+    kind = narrator.format_choice(pb.ExpenseKind, body.expense.kind)
     sentence = narrator.gettext("{courier} added an expense: {kind}.", courier=body.courier_id, kind=kind)
     return join_sentences(sentence, describe_payments(body.postings, narrator))
 
 
-def describe_tip(body: events_pb.TipAdded, narrator: Narrator) -> str:
+def describe_tip(body: pb.TipAdded, narrator: Narrator) -> str:
     sentence = narrator.gettext("{client} added a tip.", client=body.job.client_id)
     return join_sentences(sentence, describe_payments(body.postings, narrator))
 
 
-def describe_refund(body: events_pb.JobRefunded, narrator: Narrator) -> str:
+def describe_refund(body: pb.JobRefunded, narrator: Narrator) -> str:
     total = narrator.format_money(body.job.money.refunded_minor_units, body.job.fare.total.currency_code)
     return narrator.gettext("Refunds for this job total {amount}.", amount=total)
 
 
-def describe_correction(body: events_pb.JobCorrected | events_pb.LostJobCompleted, narrator: Narrator) -> str:
+def describe_correction(body: pb.JobCorrected | pb.LostJobCompleted, narrator: Narrator) -> str:
     job = body.job
     totals = narrator.gettext(
         N_("After the correction, the fare is {fare}, courier pay is {pay} and cash collected is {cash}.")
@@ -388,30 +385,30 @@ def describe_correction(body: events_pb.JobCorrected | events_pb.LostJobComplete
     )
 
 
-def describe_late_completion(body: events_pb.LostJobCompleted, narrator: Narrator) -> str:
+def describe_late_completion(body: pb.LostJobCompleted, narrator: Narrator) -> str:
     message = N_("The work in {courier}'s delayed report was accepted.")
     sentence = narrator.gettext(message, courier=body.courier_id or body.job.courier_id)
     return join_sentences(sentence, describe_reports(body.reports, narrator))
 
 
-def describe_late_report(body: events_pb.WorkReportedLate, narrator: Narrator) -> str:
+def describe_late_report(body: pb.WorkReportedLate, narrator: Narrator) -> str:
     sentence = narrator.gettext("An operator needs to review a delayed report.")
     return join_sentences(sentence, describe_reports(body.reports, narrator), describe_reason(body.reason, narrator))
 
 
-def describe_cash_report(body: events_pb.CashReported, narrator: Narrator) -> str:
+def describe_cash_report(body: pb.CashReported, narrator: Narrator) -> str:
     sentence = describe_cash_taken(body.report, narrator)
     if not sentence:
         sentence = narrator.gettext("Cash collected: {taken}.", taken=narrator.format_money(0))
     return join_sentences(describe_payments(body.postings, narrator), sentence)
 
 
-def describe_reports(stop_reports: Iterable[events_pb.StopReport], narrator: Narrator) -> str:
+def describe_reports(stop_reports: Iterable[pb.StopReport], narrator: Narrator) -> str:
     """Describe a courier's stop reports, including any cash collected."""
     texts = []
     for report in stop_reports:
         purpose = {PICKUP_ID: PICKUP, DROPOFF_ID: DROPOFF}.get(report.stop, BETWEEN)
-        step = events_pb.StopReported(courier_id=report.courier_id, stop=report.stop, purpose=purpose, step=report.step)
+        step = pb.StopReported(courier_id=report.courier_id, stop=report.stop, purpose=purpose, step=report.step)
         if report.ends_here:
             texts.append(
                 narrator.gettext("{courier} ended the ride at a different location.", courier=report.courier_id)
@@ -420,7 +417,7 @@ def describe_reports(stop_reports: Iterable[events_pb.StopReport], narrator: Nar
             meter = narrator.format_money(report.meter_minor_units)
             texts.append(narrator.gettext("The taximeter showed {amount}.", amount=meter))
         if report.HasField("expense"):
-            kind = narrator.format_choice(job_pb.ExpenseKind, report.expense.kind)
+            kind = narrator.format_choice(pb.ExpenseKind, report.expense.kind)
             amount = narrator.format_money(report.expense.minor_units)
             texts.append(
                 narrator.gettext(
@@ -432,7 +429,7 @@ def describe_reports(stop_reports: Iterable[events_pb.StopReport], narrator: Nar
     return join_sentences(*map(capitalise, texts))
 
 
-def describe_cash_taken(report: events_pb.StopReport, narrator: Narrator) -> str:
+def describe_cash_taken(report: pb.StopReport, narrator: Narrator) -> str:
     """Describe the cash collected and why it differs from the amount due. Return an empty string if there is none."""
     cash = report.cash
     taken = narrator.format_money(cash.minor_units)
@@ -448,20 +445,20 @@ def describe_cash_taken(report: events_pb.StopReport, narrator: Narrator) -> str
     return ""
 
 
-def describe_flagged_progress(body: events_pb.ProgressFlagged, narrator: Narrator) -> str:
+def describe_flagged_progress(body: pb.ProgressFlagged, narrator: Narrator) -> str:
     sentence = describe_flag(body.flag, narrator.language, narrator.name_job(body.flag.job_id))
     return join_sentences(sentence, narrator.gettext("A reviewer will check the report."))
 
 
-def _describe_trip(job: job_pb.Job, narrator: Narrator) -> str:
-    kind = narrator.format_choice(types_pb.JobKind, job.kind)
+def _describe_trip(job: pb.Job, narrator: Narrator) -> str:
+    kind = narrator.format_choice(pb.JobKind, job.kind)
     start = job.stops[FIRST].place.label
     end = job.stops[LAST].place.label
     message = N_("a {kind} from {start} to {end}") if start and end else N_("a {kind}")
     return _add_stop_count(narrator.gettext(message, kind=kind, start=start, end=end), job, narrator)
 
 
-def _add_stop_count(trip: str, job: job_pb.Job, narrator: Narrator) -> str:
+def _add_stop_count(trip: str, job: pb.Job, narrator: Narrator) -> str:
     count = len(get_route(job)[1:LAST])
     if not count:
         return trip
@@ -471,23 +468,23 @@ def _add_stop_count(trip: str, job: job_pb.Job, narrator: Narrator) -> str:
 
 
 def _describe_with_fault(
-    message: str, body: events_pb.JobCancelled | events_pb.JobReleased | events_pb.JobFailed, narrator: Narrator
+    message: str, body: pb.JobCancelled | pb.JobReleased | pb.JobFailed, narrator: Narrator
 ) -> str:
     """Render ``message`` for the job's courier, followed by who is at fault, the payments and the reason."""
     evidence = format_record_reason(body, narrator.language)
     # If the market took the job back, the evidence is the reason.
-    is_taken_back = isinstance(body, events_pb.JobReleased) and body.fault == job_pb.FAULT_NOBODY
+    is_taken_back = isinstance(body, pb.JobReleased) and body.fault == pb.FAULT_NOBODY
     reason = evidence if is_taken_back else body.reason
 
     texts = [narrator.gettext(message, courier=body.courier_id)]
     if body.fault:
-        party = narrator.format_choice(job_pb.Fault, body.fault)
+        party = narrator.format_choice(pb.Fault, body.fault)
         if evidence and not is_taken_back:
             texts.append(narrator.gettext("At fault: {party} ({reason}).", party=party, reason=evidence))
         else:
             texts.append(narrator.gettext("At fault: {party}.", party=party))
 
-    if not isinstance(body, events_pb.JobReleased):
+    if not isinstance(body, pb.JobReleased):
         texts.append(describe_payments(body.postings, narrator))
     return join_sentences(*texts, describe_reason(reason, narrator))
 
@@ -496,13 +493,13 @@ def _describe_with_fault(
 
 # Hourly couriers receive assignments rather than offers, and either confirm them or hand them back.
 _CONFIRMATIONS = {
-    courier_pb.OFFER_OUTCOME_ACCEPTED: N_("{courier} confirmed the job."),
-    courier_pb.OFFER_OUTCOME_DECLINED: N_("{courier} handed the job back."),
-    courier_pb.OFFER_OUTCOME_TIMED_OUT: N_("{courier} didn't confirm the job in time."),
+    pb.OFFER_OUTCOME_ACCEPTED: N_("{courier} confirmed the job."),
+    pb.OFFER_OUTCOME_DECLINED: N_("{courier} handed the job back."),
+    pb.OFFER_OUTCOME_TIMED_OUT: N_("{courier} didn't confirm the job in time."),
 }
 
 
-def describe_offer(body: events_pb.OfferMade, narrator: Narrator) -> str:
+def describe_offer(body: pb.OfferMade, narrator: Narrator) -> str:
     offer = body.offer
     if offer.assigned:  # the courier is paid by the hour
         message = N_("The job was assigned to {courier}, who was {away} from the pickup.")
@@ -536,23 +533,21 @@ def describe_offer(body: events_pb.OfferMade, narrator: Narrator) -> str:
     return join_sentences(gist, narrator.gettext(why, count=count, matcher=offer.reason.matcher))
 
 
-def describe_offer_answer(body: events_pb.OfferAnswered, narrator: Narrator) -> str:
-    if body.why.code == types_pb.REASON_CODE_AGREED_WITH_OPERATOR:
+def describe_offer_answer(body: pb.OfferAnswered, narrator: Narrator) -> str:
+    if body.why.code == pb.REASON_CODE_AGREED_WITH_OPERATOR:
         return narrator.gettext("{courier} took the job, as agreed with the operator.", courier=body.courier_id)
 
     messages = _CONFIRMATIONS if body.assigned else _ANSWERS
     return describe_offer_end(messages.get(body.outcome), body, narrator)
 
 
-def describe_offer_end(
-    message: str | None, body: events_pb.OfferAnswered | events_pb.ReservationAnswered, narrator: Narrator
-) -> str:
+def describe_offer_end(message: str | None, body: pb.OfferAnswered | pb.ReservationAnswered, narrator: Narrator) -> str:
     """Describe how an offer ended. ``message`` describes the courier's action, or is None for a withdrawn offer."""
-    reason = body.reason if body.outcome == courier_pb.OFFER_OUTCOME_DECLINED else ""
+    reason = body.reason if body.outcome == pb.OFFER_OUTCOME_DECLINED else ""
     if message is None:
         message = N_("The offer to {courier} was withdrawn.")
         reason = body.reason
-        if isinstance(body, events_pb.OfferAnswered):
+        if isinstance(body, pb.OfferAnswered):
             reason = format_record_reason(body, narrator.language)
 
     return join_sentences(narrator.gettext(message, courier=body.courier_id), describe_reason(reason, narrator))

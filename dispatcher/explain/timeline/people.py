@@ -13,18 +13,14 @@ from dispatcher.market.ratings.standing import describe_standing_rule
 from dispatcher.market.shared.review_procedure import describe_review_kind
 from dispatcher.market.state.couriers import format_document_kind
 from dispatcher.market.state.demand import is_advice
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # --- Ratings, reviews and accounts
 
 
-def describe_rating(body: events_pb.JobRated, narrator: Narrator) -> str:
+def describe_rating(body: pb.JobRated, narrator: Narrator) -> str:
     rating = body.rating
-    if rating.rater == job_pb.ACTOR_CLIENT:
+    if rating.rater == pb.ACTOR_CLIENT:
         rater = narrator.name_person(rating.rater_id, Role.CLIENT)
         other = narrator.name_person(rating.rated_id, Role.COURIER)
     else:
@@ -40,7 +36,7 @@ def describe_rating(body: events_pb.JobRated, narrator: Narrator) -> str:
     return join_sentences(*sentences)
 
 
-def describe_revised_rating(body: events_pb.RatingRevised, narrator: Narrator) -> str:
+def describe_revised_rating(body: pb.RatingRevised, narrator: Narrator) -> str:
     message = N_("A rating was reviewed by {people} and will count.")
     if body.rating.cause:  # the rating is excluded
         message = N_("A rating was reviewed by {people} and won't count.")
@@ -49,7 +45,7 @@ def describe_revised_rating(body: events_pb.RatingRevised, narrator: Narrator) -
     return join_sentences(sentence, describe_reason(body.reason, narrator))
 
 
-def describe_new_review(body: events_pb.ReviewOpened, narrator: Narrator) -> str:
+def describe_new_review(body: pb.ReviewOpened, narrator: Narrator) -> str:
     review = body.review
     message = N_("A review was opened ({kind}). {person} will get a reply by {time}. Statement: “{text}”")
     kind = narrator.gettext(describe_review_kind(review))
@@ -58,7 +54,7 @@ def describe_new_review(body: events_pb.ReviewOpened, narrator: Narrator) -> str
     )
 
 
-def describe_statement(body: events_pb.ReviewStatementAdded, narrator: Narrator) -> str:
+def describe_statement(body: pb.ReviewStatementAdded, narrator: Narrator) -> str:
     # Only statements generated from a flagged report have ``party_ids``. The flag's own entry already shows the text.
     if body.party_ids:
         return narrator.gettext("A flagged report from {person} was added to an open review.", person=body.person_id)
@@ -67,15 +63,15 @@ def describe_statement(body: events_pb.ReviewStatementAdded, narrator: Narrator)
     )
 
 
-def describe_review_decision(body: events_pb.ReviewDecided, narrator: Narrator) -> str:
+def describe_review_decision(body: pb.ReviewDecided, narrator: Narrator) -> str:
     review = body.review
     message = N_("A review was closed by {people} ({outcome}). Reply: “{text}”")
     reviewers = narrator.name_people(opinion.reviewer_id for opinion in review.opinions)
-    outcome = narrator.format_choice(transparency_pb.ReviewOutcome, review.outcome)
+    outcome = narrator.format_choice(pb.ReviewOutcome, review.outcome)
     return narrator.gettext(message, people=reviewers, outcome=outcome, text=review.answer)
 
 
-def describe_standing_change(body: events_pb.StandingChanged, narrator: Narrator) -> str:
+def describe_standing_change(body: pb.StandingChanged, narrator: Narrator) -> str:
     change = body.change
     message = N_("The account status for {person} changed from {before} to {after}.")
     if change.before == change.after:
@@ -95,7 +91,7 @@ def describe_standing_change(body: events_pb.StandingChanged, narrator: Narrator
     )
 
 
-def describe_pair_block(body: events_pb.PairBlocked, narrator: Narrator) -> str:
+def describe_pair_block(body: pb.PairBlocked, narrator: Narrator) -> str:
     message = N_("{operator} unblocked matches between {client} and {courier}.")
     if body.blocked:
         message = N_("{operator} blocked matches between {client} and {courier}.")
@@ -104,24 +100,24 @@ def describe_pair_block(body: events_pb.PairBlocked, narrator: Narrator) -> str:
     return join_sentences(sentence, describe_reason(body.reason, narrator))
 
 
-def describe_profile_change(body: events_pb.ProfileSet, narrator: Narrator) -> str:
+def describe_profile_change(body: pb.ProfileSet, narrator: Narrator) -> str:
     message = N_("{person} changed their profile.")
     if body.operator_id:
         message = N_("{operator} changed {person}'s profile.")
     return narrator.gettext(message, operator=body.operator_id, person=body.profile.person_id)
 
 
-def describe_invitation(body: events_pb.PersonInvited, narrator: Narrator) -> str:
+def describe_invitation(body: pb.PersonInvited, narrator: Narrator) -> str:
     message = N_("{operator} invited {person} as {roles}.")
     roles = ", ".join(narrator.language.pgettext("role", role) for role in body.invitation.roles)
     return narrator.gettext(message, operator=body.operator_id, person=body.invitation.person_id, roles=roles)
 
 
-def describe_new_key(body: events_pb.KeyCreated, narrator: Narrator) -> str:
+def describe_new_key(body: pb.KeyCreated, narrator: Narrator) -> str:
     return narrator.gettext("{person} created an API key.", person=body.device.person_id)
 
 
-def describe_sign_out(body: events_pb.SignedOut, narrator: Narrator) -> str:
+def describe_sign_out(body: pb.SignedOut, narrator: Narrator) -> str:
     message = N_("{person} signed out {where}.")
     if body.operator_id:
         message = N_("{operator} signed out {person} {where}.")
@@ -133,12 +129,12 @@ def describe_sign_out(body: events_pb.SignedOut, narrator: Narrator) -> str:
 # --- Shifts
 
 
-def describe_lost_contact(body: events_pb.ContactLost, narrator: Narrator) -> str:
+def describe_lost_contact(body: pb.ContactLost, narrator: Narrator) -> str:
     message = N_("{courier}'s phone stopped responding (last contact at {time}).")
     return narrator.gettext(message, courier=body.courier_id, time=body.last_heard_time)
 
 
-def describe_admission(body: events_pb.CourierAdmitted, narrator: Narrator) -> str:
+def describe_admission(body: pb.CourierAdmitted, narrator: Narrator) -> str:
     documents = ", ".join(format_document_kind(document.kind) for document in body.admission.documents)
     sentence = narrator.gettext("{courier} was approved as a courier.", courier=body.admission.courier_id)
     if not documents:
@@ -146,30 +142,30 @@ def describe_admission(body: events_pb.CourierAdmitted, narrator: Narrator) -> s
     return join_sentences(sentence, narrator.gettext("Documents checked: {documents}.", documents=documents))
 
 
-def describe_expiring_documents(body: events_pb.DocumentsExpiring, narrator: Narrator) -> str:
+def describe_expiring_documents(body: pb.DocumentsExpiring, narrator: Narrator) -> str:
     message = N_("{courier} was reminded that these documents expire soon: {documents}.")
     documents = ", ".join(format_document_kind(document.kind) for document in body.documents)
     return narrator.gettext(message, courier=body.courier_id, documents=documents)
 
 
-def describe_shift_start(body: events_pb.CourierOnline, narrator: Narrator) -> str:
+def describe_shift_start(body: pb.CourierOnline, narrator: Narrator) -> str:
     message = N_("{courier} went online ({vehicle}).")
     if body.profile.speed_mps:
         message = N_("{courier} went online ({vehicle}, stated speed {speed} m/s).")
 
-    vehicle = narrator.format_choice(types_pb.VehicleType, body.profile.vehicle_type)
+    vehicle = narrator.format_choice(pb.VehicleType, body.profile.vehicle_type)
     speed = quantities.format_number(body.profile.speed_mps, narrator.language)
     return narrator.gettext(message, courier=body.courier_id, vehicle=vehicle, speed=speed)
 
 
-def describe_shift_closing(body: events_pb.CourierClosing, narrator: Narrator) -> str:
+def describe_shift_closing(body: pb.CourierClosing, narrator: Narrator) -> str:
     sentence = narrator.gettext(
         "{courier} will go offline after finishing their accepted jobs.", courier=body.courier_id
     )
     return join_sentences(sentence, describe_reason(body.reason, narrator))
 
 
-def describe_shift_end(body: events_pb.CourierOffline, narrator: Narrator) -> str:
+def describe_shift_end(body: pb.CourierOffline, narrator: Narrator) -> str:
     sentence = narrator.gettext("{courier} went offline.", courier=body.courier_id)
     return join_sentences(
         sentence,
@@ -178,29 +174,29 @@ def describe_shift_end(body: events_pb.CourierOffline, narrator: Narrator) -> st
     )
 
 
-def describe_break(body: events_pb.CourierBreakSet, narrator: Narrator) -> str:
+def describe_break(body: pb.CourierBreakSet, narrator: Narrator) -> str:
     message = N_("{courier} started a break.") if body.on_break else N_("{courier} ended their break.")
     return narrator.gettext(message, courier=body.courier_id)
 
 
-def describe_destination(body: events_pb.CourierDestinationSet, narrator: Narrator) -> str:
+def describe_destination(body: pb.CourierDestinationSet, narrator: Narrator) -> str:
     if body.HasField("destination"):
         return narrator.gettext("{courier} set a destination.", courier=body.courier_id)
     return narrator.gettext("{courier} cleared their destination.", courier=body.courier_id)
 
 
-def describe_queue_entry(body: events_pb.QueueJoined, narrator: Narrator) -> str:
+def describe_queue_entry(body: pb.QueueJoined, narrator: Narrator) -> str:
     ahead = narrator.language.ngettext("{count} courier", "{count} couriers", body.rank)
     message = N_("{courier} joined the {zone} queue with {couriers} ahead of them.")
     return narrator.gettext(message, courier=body.courier_id, zone=body.zone, couriers=ahead)
 
 
-def describe_queue_exit(body: events_pb.QueueLeft, narrator: Narrator) -> str:
+def describe_queue_exit(body: pb.QueueLeft, narrator: Narrator) -> str:
     sentence = narrator.gettext("{courier} left the {zone} queue.", courier=body.courier_id, zone=body.zone)
     return join_sentences(sentence, describe_reason(body.reason, narrator))
 
 
-def describe_nudge(body: events_pb.NudgeSent, narrator: Narrator) -> str:
+def describe_nudge(body: pb.NudgeSent, narrator: Narrator) -> str:
     nudge = body.nudge
     if not is_advice(nudge):
         message = N_("{courier} was notified of a surge {away} away ({percent}% of the normal rate).")
@@ -209,7 +205,7 @@ def describe_nudge(body: events_pb.NudgeSent, narrator: Narrator) -> str:
         )
 
     message = N_("{courier} asked where to wait and was advised to stay put. {why}")
-    if nudge.kind == courier_pb.NUDGE_KIND_MOVE:
+    if nudge.kind == pb.NUDGE_KIND_MOVE:
         message = N_("{courier} asked where to wait and was advised to move to an area {away} away. {why}")
 
     why = narrator.gettext(
@@ -220,14 +216,14 @@ def describe_nudge(body: events_pb.NudgeSent, narrator: Narrator) -> str:
     return narrator.gettext(message, courier=nudge.courier_id, away=nudge.travel_duration, why=why)
 
 
-def describe_nudge_outcome(body: events_pb.NudgeClosed, narrator: Narrator) -> str:
-    outcome = narrator.format_choice(courier_pb.NudgeOutcome, body.outcome)
+def describe_nudge_outcome(body: pb.NudgeClosed, narrator: Narrator) -> str:
+    outcome = narrator.format_choice(pb.NudgeOutcome, body.outcome)
     return narrator.gettext(
         "Result of the suggestion sent to {courier}: {outcome}.", courier=body.courier_id, outcome=outcome
     )
 
 
-def describe_settled_period(body: events_pb.PeriodSettled, narrator: Narrator) -> str:
+def describe_settled_period(body: pb.PeriodSettled, narrator: Narrator) -> str:
     currency = body.postings.currency_code
     if currency:
         message = N_("{courier}'s pay period ended with earnings of {amount}.")

@@ -9,48 +9,45 @@ from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.sentences import join_sentences
 from dispatcher.explain.timeline.jobs import describe_offer_end, describe_payments, describe_reason
 from dispatcher.languages import N_
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 # --- Reservations
 
 _ANSWERS = {
-    courier_pb.OFFER_OUTCOME_ACCEPTED: N_("{courier} reserved the job."),
-    courier_pb.OFFER_OUTCOME_DECLINED: N_("{courier} declined to reserve the job."),
-    courier_pb.OFFER_OUTCOME_TIMED_OUT: N_("{courier} didn't respond to the reservation offer."),
+    pb.OFFER_OUTCOME_ACCEPTED: N_("{courier} reserved the job."),
+    pb.OFFER_OUTCOME_DECLINED: N_("{courier} declined to reserve the job."),
+    pb.OFFER_OUTCOME_TIMED_OUT: N_("{courier} didn't respond to the reservation offer."),
 }
 _END_CAUSES = require_exhaustive(
     {
-        events_pb.RESERVATION_END_GIVEN_BACK: N_("the courier gave the job back"),
-        events_pb.RESERVATION_END_NOT_CONFIRMED: N_("the courier didn't confirm in time"),
-        events_pb.RESERVATION_END_OFFLINE: N_("the courier went offline after confirming"),
-        events_pb.RESERVATION_END_TOO_FAR: N_("the courier would have been late"),
-        events_pb.RESERVATION_END_UNABLE: N_("the courier can no longer do the job on this shift or with this vehicle"),
-        events_pb.RESERVATION_END_CANCELLED: N_("the job was cancelled"),
-        events_pb.RESERVATION_END_CHANGED: N_("the job was changed"),
-        events_pb.RESERVATION_END_UNASSIGNED: N_("an operator unassigned the job"),
-        events_pb.RESERVATION_END_MAY_NOT_WORK: N_("the courier's account is restricted or not approved"),
+        pb.RESERVATION_END_GIVEN_BACK: N_("the courier gave the job back"),
+        pb.RESERVATION_END_NOT_CONFIRMED: N_("the courier didn't confirm in time"),
+        pb.RESERVATION_END_OFFLINE: N_("the courier went offline after confirming"),
+        pb.RESERVATION_END_TOO_FAR: N_("the courier would have been late"),
+        pb.RESERVATION_END_UNABLE: N_("the courier can no longer do the job on this shift or with this vehicle"),
+        pb.RESERVATION_END_CANCELLED: N_("the job was cancelled"),
+        pb.RESERVATION_END_CHANGED: N_("the job was changed"),
+        pb.RESERVATION_END_UNASSIGNED: N_("an operator unassigned the job"),
+        pb.RESERVATION_END_MAY_NOT_WORK: N_("the courier's account is restricted or not approved"),
     },
-    get_enum_numbers(events_pb.ReservationEnd),
+    get_enum_numbers(pb.ReservationEnd),
     "sentences about ended reservations",
 )
 _POSTPONEMENT_CAUSES = require_exhaustive(
     {
-        events_pb.POSTPONED_BECAUSE_NO_COURIER: N_("no courier was available to reserve the job"),
-        events_pb.POSTPONED_BECAUSE_COURIERS_NEAR: N_("a nearby courier should only need {wait} to get there"),
-        events_pb.POSTPONED_BECAUSE_TOO_EARLY: N_("the courier who reserved the job is only {wait} from the pickup"),
-        events_pb.POSTPONED_BECAUSE_COURIER_BUSY: N_(
-            "the courier who reserved the job is busy with another job or offer"
-        ),
-        events_pb.POSTPONED_BECAUSE_BREAK: N_("the courier who reserved the job is on a break"),
-        events_pb.POSTPONED_BECAUSE_PINNED: N_("the job is being held for the courier who reserved it"),
+        pb.POSTPONED_BECAUSE_NO_COURIER: N_("no courier was available to reserve the job"),
+        pb.POSTPONED_BECAUSE_COURIERS_NEAR: N_("a nearby courier should only need {wait} to get there"),
+        pb.POSTPONED_BECAUSE_TOO_EARLY: N_("the courier who reserved the job is only {wait} from the pickup"),
+        pb.POSTPONED_BECAUSE_COURIER_BUSY: N_("the courier who reserved the job is busy with another job or offer"),
+        pb.POSTPONED_BECAUSE_BREAK: N_("the courier who reserved the job is on a break"),
+        pb.POSTPONED_BECAUSE_PINNED: N_("the job is being held for the courier who reserved it"),
     },
-    get_enum_numbers(events_pb.PostponedBecause),
+    get_enum_numbers(pb.PostponedBecause),
     "sentences about postponed decisions",
 )
 
 
-def describe_reservation_offer(body: events_pb.ReservationOffered, narrator: Narrator) -> str:
+def describe_reservation_offer(body: pb.ReservationOffered, narrator: Narrator) -> str:
     offer = body.offer
     message = N_("{courier} has until {time} to reserve the job for {pay}.")
     if not offer.pay.minor_units:  # the courier is paid by the hour
@@ -60,16 +57,16 @@ def describe_reservation_offer(body: events_pb.ReservationOffered, narrator: Nar
     return narrator.gettext(message, courier=offer.courier_id, pay=offer.pay, time=offer.expire_time)
 
 
-def describe_reservation_answer(body: events_pb.ReservationAnswered, narrator: Narrator) -> str:
+def describe_reservation_answer(body: pb.ReservationAnswered, narrator: Narrator) -> str:
     return describe_offer_end(_ANSWERS.get(body.outcome), body, narrator)
 
 
-def describe_confirmation_request(body: events_pb.ConfirmationRequested, narrator: Narrator) -> str:
+def describe_confirmation_request(body: pb.ConfirmationRequested, narrator: Narrator) -> str:
     message = N_("{courier} was asked to confirm by {time}.")
     return narrator.gettext(message, courier=body.courier_id, time=body.confirm_by_time)
 
 
-def describe_confirmation(body: events_pb.ReservationConfirmed, narrator: Narrator) -> str:
+def describe_confirmation(body: pb.ReservationConfirmed, narrator: Narrator) -> str:
     if body.paid_by_hour:
         return narrator.gettext(
             "{courier} is paid by the hour and doesn't need to confirm the job.", courier=body.courier_id
@@ -77,7 +74,7 @@ def describe_confirmation(body: events_pb.ReservationConfirmed, narrator: Narrat
     return narrator.gettext("{courier} confirmed the reserved job.", courier=body.courier_id)
 
 
-def describe_reservation_end(body: events_pb.ReservationEnded, narrator: Narrator) -> str:
+def describe_reservation_end(body: pb.ReservationEnded, narrator: Narrator) -> str:
     why = narrator.gettext(_END_CAUSES[body.cause])
     if body.HasField("late_by"):
         why += f" ({format_duration(duration_us(body.late_by))})"
@@ -86,7 +83,7 @@ def describe_reservation_end(body: events_pb.ReservationEnded, narrator: Narrato
     return join_sentences(sentence, describe_payments(body.postings, narrator), describe_reason(body.reason, narrator))
 
 
-def describe_postponement(body: events_pb.SchedulingPostponed, narrator: Narrator) -> str:
+def describe_postponement(body: pb.SchedulingPostponed, narrator: Narrator) -> str:
     why = narrator.gettext(_POSTPONEMENT_CAUSES[body.because], wait=body.expected_wait)
     if body.HasField("next_time"):
         return narrator.gettext("The system will check again at {time} because {why}.", time=body.next_time, why=why)
@@ -96,13 +93,13 @@ def describe_postponement(body: events_pb.SchedulingPostponed, narrator: Narrato
 # --- Recurring jobs
 
 
-def describe_new_series(body: events_pb.SeriesCreated, narrator: Narrator) -> str:
+def describe_new_series(body: pb.SeriesCreated, narrator: Narrator) -> str:
     return _describe_series(
         body, N_("{client} created a series of jobs with the schedule {rule} ({zone} time)."), narrator
     )
 
 
-def describe_series_change(body: events_pb.SeriesChanged, narrator: Narrator) -> str:
+def describe_series_change(body: pb.SeriesChanged, narrator: Narrator) -> str:
     if body.only_pin:
         return narrator.gettext("An operator changed the courier for the series.")
     if day := body.skipped_date:
@@ -110,7 +107,7 @@ def describe_series_change(body: events_pb.SeriesChanged, narrator: Narrator) ->
     return _describe_series(body, N_("{client} updated the series. Its schedule is {rule} ({zone} time)."), narrator)
 
 
-def describe_series_job(body: events_pb.SeriesContinued, narrator: Narrator) -> str:
+def describe_series_job(body: pb.SeriesContinued, narrator: Narrator) -> str:
     message = N_("Job {job} was scheduled for {time} as part of the series.")
     if body.reason:
         message = N_("The job for {time} couldn't be created.")
@@ -119,12 +116,12 @@ def describe_series_job(body: events_pb.SeriesContinued, narrator: Narrator) -> 
     return join_sentences(sentence, describe_reason(body.reason, narrator))
 
 
-def describe_series_end(body: events_pb.SeriesEnded, narrator: Narrator) -> str:
+def describe_series_end(body: pb.SeriesEnded, narrator: Narrator) -> str:
     return _describe_series(body, N_("{client} ended the series."), narrator)
 
 
 def _describe_series(
-    body: events_pb.SeriesCreated | events_pb.SeriesChanged | events_pb.SeriesEnded,
+    body: pb.SeriesCreated | pb.SeriesChanged | pb.SeriesEnded,
     message: str,
     narrator: Narrator,
     day: str = "",

@@ -21,10 +21,7 @@ from dispatcher.core.redaction import Erased, redact_record
 from dispatcher.log import proof_files
 from dispatcher.log.sql import Connection, begin_rewriting, note_rewriting, query, short_transaction, write_changed
 from dispatcher.market.state.feature import TouchedRecords
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 
 # The maximum number of rows renamed per statement.
 ROWS_PER_UPDATE = 200
@@ -78,7 +75,7 @@ def redact(rows: Iterable[tuple[int, bytes]], erased: Erased) -> RedactedEvents:
     """Redact events, given as (sequence, body) pairs, and return the ones that changed."""
     changes = RedactedEvents()
     for sequence, body in rows:
-        event = events_pb.Event.FromString(body)
+        event = pb.Event.FromString(body)
         request = copy_message(event.request)
         new_body = redact_record(event, erased).SerializeToString()
         if new_body != body:
@@ -132,14 +129,14 @@ class RecordTable:
 
 TABLES = (
     RecordTable(
-        kind=job_pb.Job,
+        kind=pb.Job,
         select="erase_jobs",
         rewrite="erase_job_rows",
         key="job_id",
         columns=("client_id", "courier_id", "vendor_id", "entered_by"),
     ),
     RecordTable(
-        kind=rating_pb.Rating,
+        kind=pb.Rating,
         select="erase_ratings",
         rewrite="erase_rating_rows",
         key="sequence",
@@ -211,7 +208,7 @@ async def _erase_reviews(pool: asyncpg.Pool, market_id: str, erased: Erased) -> 
                 break
 
             reviews = (
-                (row["review_id"], row["body"], redact_record(transparency_pb.Review.FromString(row["body"]), erased))
+                (row["review_id"], row["body"], redact_record(pb.Review.FromString(row["body"]), erased))
                 for row in rows
             )
             await write_changed(connection, "rewrite_review", market_id, reviews)

@@ -20,9 +20,7 @@ from dispatcher.core.messages import iter_submessages, walk_fields
 from dispatcher.core.redaction.fields import CLEARED_WHEN_OLD
 from dispatcher.market.state.positions import decode_moved_numbers, decode_moves_e7
 from geo.units import E7, Ints, round_to_grid_e7
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import people_service_pb2 as people_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # Maps fixed-point degrees to an array of the same shape.
 Rounding = Callable[[Ints], Ints]
@@ -103,9 +101,9 @@ class PositionRewriter:
     numbers: Mapping[str, int]
     # By courier number: the exact minus the rewritten position, and the event that contains the rewritten one.
     _errors: dict[int, Ints] = field(default_factory=dict)
-    _last_events: dict[int, events_pb.Event] = field(default_factory=dict)
+    _last_events: dict[int, pb.Event] = field(default_factory=dict)
 
-    def resume(self, events: Mapping[int, events_pb.Event]) -> None:
+    def resume(self, events: Mapping[int, pb.Event]) -> None:
         """Rewrite the positions restored by ``keep``. ``events`` maps ``positions.exact_events()`` to their events."""
         for number in np.flatnonzero(self.positions.exact_sequences > 0).tolist():
             event = events[int(self.positions.exact_sequences[number])]
@@ -114,7 +112,7 @@ class PositionRewriter:
             self._note_error(number, event, true_e7)
             self.positions.exact_sequences[number] = 0
 
-    def rewrite(self, event: events_pb.Event) -> None:
+    def rewrite(self, event: pb.Event) -> None:
         """Rewrite every position in an event."""
         rewrite = _REWRITE.get(event.WhichOneof("body") or "")
         if rewrite is not None:
@@ -126,7 +124,7 @@ class PositionRewriter:
             self.positions.grow_to(number)
             self.positions.exact_sequences[number] = OFFLINE
 
-    def compensate(self, event: events_pb.Event) -> bool:
+    def compensate(self, event: pb.Event) -> bool:
         """Add each pending error to the courier's position in this event, and return whether the event changed."""
         self._end_shift(event)
         if event.HasField("courier_online"):
@@ -153,14 +151,14 @@ class PositionRewriter:
     def pending(self) -> bool:
         return bool(self._errors)
 
-    def _end_shift(self, event: events_pb.Event) -> int | None:
+    def _end_shift(self, event: pb.Event) -> int | None:
         """If the event ends a shift, discard the courier's error and return their number. Otherwise return None."""
         number = self.numbers.get(event.courier_offline.courier_id)
         if number is not None:
             self._errors.pop(number, None)
         return number
 
-    def _move(self, number: int, event: events_pb.Event, difference: Ints) -> None:
+    def _move(self, number: int, event: pb.Event, difference: Ints) -> None:
         """Shift the courier's last position, which is stored in ``event``, by ``difference``."""
         if event.HasField("courier_online"):
             event.courier_online.latitude_e7 += int(difference[0])
@@ -170,7 +168,7 @@ class PositionRewriter:
             _add_to_position(event.round_settled, index, difference)
         self.positions.e7[:, number] += difference
 
-    def _rewrite_round(self, event: events_pb.Event) -> None:
+    def _rewrite_round(self, event: pb.Event) -> None:
         body = event.round_settled
         numbers = decode_moved_numbers(body)
         if not numbers.size:
@@ -189,7 +187,7 @@ class PositionRewriter:
         body.moved_latitude_e7_deltas[:] = moves[0].tolist()
         body.moved_longitude_e7_deltas[:] = moves[1].tolist()
 
-    def _rewrite_online(self, event: events_pb.Event) -> None:
+    def _rewrite_online(self, event: pb.Event) -> None:
         body = event.courier_online
         self.positions.grow_to(body.courier_number)
         self.positions.exact_sequences[body.courier_number] = 0
@@ -198,12 +196,12 @@ class PositionRewriter:
         self._write_positions(event, np.array([body.courier_number]), true_e7)
         body.latitude_e7, body.longitude_e7 = self.positions.e7[:, body.courier_number].tolist()
 
-    def _write_positions(self, event: events_pb.Event, numbers: Ints, true_e7: Ints) -> None:
+    def _write_positions(self, event: pb.Event, numbers: Ints, true_e7: Ints) -> None:
         self.positions.e7[:, numbers] = self.rounding(true_e7)
         for column, number in enumerate(numbers.tolist()):
             self._note_error(number, event, true_e7[:, column])
 
-    def _note_error(self, number: int, event: events_pb.Event, true_e7: Ints) -> None:
+    def _note_error(self, number: int, event: pb.Event, true_e7: Ints) -> None:
         """Record the offset between the courier's exact position and the one written to ``event``."""
         error = true_e7 - self.positions.e7[:, number]
         self._last_events[number] = event
@@ -219,10 +217,10 @@ def rewrite_places(record: Message, rounding: Rounding) -> None:
     Also clear the fields that ``PERSONAL_FIELDS`` marks for retention, since they too can reveal where people live.
     Profiles are left unchanged, because they remain in use regardless of the event's age.
     """
-    if isinstance(record, people_pb.Profile):
+    if isinstance(record, pb.Profile):
         return
 
-    if isinstance(record, types_pb.Position):
+    if isinstance(record, pb.Position):
         e7 = np.array([round(record.latitude * E7), round(record.longitude * E7)], np.int64)
         latitude, longitude = (rounding(e7) / E7).tolist()
         record.latitude = max(min(latitude, 90.0), -90.0)
@@ -236,23 +234,22 @@ def rewrite_places(record: Message, rounding: Rounding) -> None:
         rewrite_places(part, rounding)
 
 
-def _add_to_position(body: events_pb.RoundSettled, index: int, error: Ints) -> None:
+def _add_to_position(body: pb.RoundSettled, index: int, error: Ints) -> None:
     body.moved_latitude_e7_deltas[index] += int(error[0])
     body.moved_longitude_e7_deltas[index] += int(error[1])
 
 
 def _has_coordinates(body: str) -> bool:
     """Return whether an event kind stores coordinates outside ``Position`` messages."""
-    message = events_pb.Event.DESCRIPTOR.fields_by_name[body].message_type
+    message = pb.Event.DESCRIPTOR.fields_by_name[body].message_type
     return any(
-        ("latitude" in field.name or "longitude" in field.name)
-        and field.containing_type is not types_pb.Position.DESCRIPTOR
+        ("latitude" in field.name or "longitude" in field.name) and field.containing_type is not pb.Position.DESCRIPTOR
         for field in walk_fields(message)
     )
 
 
 # Rewriters for coordinates stored outside Position messages. rewrite_places handles all other coordinates.
-_REWRITE: dict[str, Callable[[PositionRewriter, events_pb.Event], None]] = require_exhaustive(
+_REWRITE: dict[str, Callable[[PositionRewriter, pb.Event], None]] = require_exhaustive(
     {
         "round_settled": PositionRewriter._rewrite_round,
         "courier_online": PositionRewriter._rewrite_online,

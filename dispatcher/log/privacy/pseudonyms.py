@@ -14,8 +14,7 @@ from dispatcher.core.ids import SEPARATOR
 from dispatcher.core.messages import Record, iter_submessages
 from dispatcher.core.redaction.people import FREE_TEXT_FIELDS, PERSON_ID_FIELDS
 from dispatcher.languages.reasons import write_sentence
-from gig.v1 import people_service_pb2 as people_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # Fields that contain user-written text.
 TEXT_FIELDS = FREE_TEXT_FIELDS | {"excluded_because"}
@@ -49,9 +48,9 @@ class Pseudonyms:
 
     def rewrite(self, record: Record) -> Record:
         """Pseudonymise a record in place, and return it."""
-        if isinstance(record, people_pb.Profile):
+        if isinstance(record, pb.Profile):
             record.ClearField("place")  # it may be the person's home
-        elif isinstance(record, types_pb.Postings):
+        elif isinstance(record, pb.Postings):
             for transfer in record.transfers:
                 if transfer.rule:  # a payment reference entered by an operator
                     transfer.rule = REMOVED

@@ -26,9 +26,7 @@ from dispatcher.log.sql import (
     short_transaction,
     write_changed,
 )
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
 # The number of events rewritten per transaction.
 BATCH = 2_000
@@ -36,7 +34,7 @@ BATCH = 2_000
 COARSE = "coarse"
 EXPIRED = "expired"
 # (sequence number, original serialised event, parsed event)
-EventRow = tuple[int, bytes, events_pb.Event]
+EventRow = tuple[int, bytes, pb.Event]
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +55,7 @@ class Stage:
 
 
 async def apply_retention(
-    pool: asyncpg.Pool, market_id: str, policy: policy_pb.PrivacyPolicy, now_us: int, numbers: Mapping[str, int]
+    pool: asyncpg.Pool, market_id: str, policy: pb.PrivacyPolicy, now_us: int, numbers: Mapping[str, int]
 ) -> dict[str, int]:
     """Rewrite the events and delete the proof files that have passed the policy's retention periods.
 
@@ -181,14 +179,14 @@ async def _read_events(connection: Connection, market_id: str, after: int, count
         return []
 
     rows = await connection.fetch(query("read"), market_id, after, count)
-    events = [(row["body"], events_pb.Event.FromString(row["body"])) for row in rows]
+    events = [(row["body"], pb.Event.FromString(row["body"])) for row in rows]
     return [(event.sequence, body, event) for body, event in events]
 
 
 async def _rewrite_jobs(connection: Connection, market_id: str, rounding: Rounding, after: int, until: int) -> None:
     """Rewrite the projection rows of jobs that were last changed in this range of events."""
     rows = await connection.fetch(query("jobs_changed"), market_id, after, until)
-    jobs = [(row["body"], job_pb.Job.FromString(row["body"])) for row in rows]
+    jobs = [(row["body"], pb.Job.FromString(row["body"])) for row in rows]
     for _, job in jobs:
         rewrite_places(job, rounding)
     await write_changed(connection, "rewrite_job", market_id, [(job.job_id, body, job) for body, job in jobs])

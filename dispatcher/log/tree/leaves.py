@@ -28,7 +28,7 @@ from dispatcher.ledger.journal import select_statement_legs
 from dispatcher.log.tree import merkle
 from dispatcher.log.tree.checkpoints import Signer
 from dispatcher.log.tree.receipts import LEAF_HEAD, VERSION, commitment
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 # Maps each person's ID to a number, starting from 1 in order of first appearance in the log.
 People = dict[str, int]
@@ -36,7 +36,7 @@ _Encoder = Callable[[Any, People], Any]
 _json = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
 
-def encode_event(event: events_pb.Event, people: People) -> bytes:
+def encode_event(event: pb.Event, people: People) -> bytes:
     """Encode an event's sealed fields as JSON, adding anyone who appears for the first time to ``people``."""
     # The opening events have a placeholder operator. It is always number 0, even if a real person has the same ID.
     if is_opening(event):
@@ -80,7 +80,7 @@ def _get_encoder(descriptor: FieldDescriptor) -> _Encoder | None:
     return encode
 
 
-def encode_pay(event: events_pb.Event) -> dict[str, str]:
+def encode_pay(event: pb.Event) -> dict[str, str]:
     """Return the lines that an event adds to each person's statement, as JSON keyed by person ID."""
     kind = event.WhichOneof("body")
     if kind not in WITH_POSTINGS:
@@ -102,7 +102,7 @@ def encode_pay(event: events_pb.Event) -> dict[str, str]:
     return {person_id: _json({**header, "lines": person_lines}) for person_id, person_lines in lines.items()}
 
 
-def build_leaf(event: events_pb.Event, chain: bytes) -> tuple[bytes, dict[str, tuple[bytes, str]]]:
+def build_leaf(event: pb.Event, chain: bytes) -> tuple[bytes, dict[str, tuple[bytes, str]]]:
     """Return an event's leaf and each person's salt and pay. ``chain`` is ``LogTree.chain`` after the event."""
     salted_pay = {
         person_id: (hmac.digest(chain, b"salt %d" % index, "sha256"), pay)
@@ -150,7 +150,7 @@ class LogTree:
     market_id: str = ""
     signer: Signer | None = None
 
-    def add(self, event: events_pb.Event) -> Sealed:
+    def add(self, event: pb.Event) -> Sealed:
         """Add the log's next event."""
         people_before = len(self.people)
         self.chain = sha256(self.chain + encode_event(event, self.people)).digest()

@@ -10,7 +10,7 @@ from hashlib import sha256
 
 from dispatcher.log.tree.checkpoints import Checkpoint, open_checkpoint, open_note
 from dispatcher.log.tree.merkle import HASH_BYTES, ProofError, check_inclusion
-from gig.v1 import log_service_pb2 as log_pb
+from gig.v1 import pb
 
 # A leaf contains a version, the event's sequence number and a digest, then one commitment per person with pay lines.
 VERSION = 1
@@ -36,13 +36,13 @@ def commitment(salt: bytes, pay: str) -> bytes:
     return sha256(salt + pay.encode()).digest()
 
 
-def build_attribution(receipt: log_pb.Receipt) -> str:
+def build_attribution(receipt: pb.Receipt) -> str:
     """Return the message that the server signs to confirm that a receipt's entries belong to its worker."""
     digest = sha256(b"".join(commitment(entry.salt, entry.pay) for entry in receipt.entries)).digest()
     return f"gig-dispatch receipt v1\n{receipt.worker_id}\n{b64encode(digest).decode()}\n"
 
 
-def check_receipt(receipt: log_pb.Receipt) -> tuple[Checkpoint, list[ProvedLine]]:
+def check_receipt(receipt: pb.Receipt) -> tuple[Checkpoint, list[ProvedLine]]:
     """Verify a receipt against the key that it contains, and return its checkpoint and proven lines.
 
     Raises:
@@ -60,7 +60,7 @@ def check_receipt(receipt: log_pb.Receipt) -> tuple[Checkpoint, list[ProvedLine]
         raise ProofError(f"an entry of the receipt is not valid: {error}") from error
 
 
-def _check_entry(entry: log_pb.ReceiptEntry, checkpoint: Checkpoint) -> list[ProvedLine]:
+def _check_entry(entry: pb.ReceiptEntry, checkpoint: Checkpoint) -> list[ProvedLine]:
     version, sequence, _digest = LEAF_HEAD.unpack_from(entry.leaf)
     check_inclusion(entry.leaf, sequence - 1, checkpoint.size, checkpoint.root, entry.inclusion)
 

@@ -18,9 +18,9 @@ from dispatcher.market.state.changes import ASKED, MADE
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel import plans
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
-Event = events_pb.Event
+Event = pb.Event
 
 
 def change_recorded(state: MarketState, event: Event) -> None:

@@ -38,17 +38,15 @@ from dispatcher.market.state.rules import Context
 from dispatcher.market.travel.trips import measure_served_part
 from dispatcher.pricing.cancellation import compute_call_off_fee
 from dispatcher.pricing.prices import CALLED_OFF, append_line, prorate_fare
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 
 def call_off(
     state: MarketState,
-    job: job_pb.Job,
+    job: pb.Job,
     *,
-    by: job_pb.Actor.ValueType,
-    fault: job_pb.Fault.ValueType,
+    by: pb.Actor.ValueType,
+    fault: pb.Fault.ValueType,
     at_us: int,
     context: Context,
 ) -> bool:
@@ -62,7 +60,7 @@ def call_off(
 
     with suppress(InvalidField):
         if are_follow_ups(ahead) and not ahead[FIRST].HasField("arrive_time"):
-            choice = courier_pb.Progress(step=courier_pb.PROGRESS_STEP_RETURN)
+            choice = pb.Progress(step=pb.PROGRESS_STEP_RETURN)
             choose_follow_up(state, job, ahead[FIRST], choice, by=by, at_us=at_us, context=context)
             return True
 
@@ -80,7 +78,7 @@ def call_off(
     return False
 
 
-def _add_return(job: job_pb.Job, short_job: job_pb.Job, at_us: int) -> job_pb.Job:
+def _add_return(job: pb.Job, short_job: pb.Job, at_us: int) -> pb.Job:
     """Return a copy of the job with its open stops failed and a return added. ``short_job`` omits those stops."""
     new_job = with_route(job, [*get_route(job), build_return_stop(job)])
     for stop in open_stops(new_job)[:LAST]:
@@ -95,20 +93,20 @@ def _add_return(job: job_pb.Job, short_job: job_pb.Job, at_us: int) -> job_pb.Jo
     return new_job
 
 
-def _set_prices(state: MarketState, job: job_pb.Job, new_job: job_pb.Job, short_job: job_pb.Job) -> None:
+def _set_prices(state: MarketState, job: pb.Job, new_job: pb.Job, short_job: pb.Job) -> None:
     """Set the fare and pay on ``new_job``, which has been called off.
 
     The client pays for the stops reached or, if at fault, for the trip so far plus the return (at least the
     cancellation fee). The courier keeps the accepted pay, or earns more if an operator's call-off lengthens the trip.
     """
     fare = sum(line.minor_units for line in prorate_fare(job, measure_served_part(state, job)))
-    if new_job.follow_up.fault == job_pb.FAULT_CLIENT:
+    if new_job.follow_up.fault == pb.FAULT_CLIENT:
         fee = compute_call_off_fee(state.get_job_policy(job).cancellations, job)
         fare = max(fare, fee, short_job.fare.total.minor_units)
 
-    why = build_reason(types_pb.REASON_CODE_CALLED_OFF)
+    why = build_reason(pb.REASON_CODE_CALLED_OFF)
     difference = fare - job.fare.total.minor_units
-    append_line(new_job.fare, types_pb.PriceLine(kind=CALLED_OFF, minor_units=difference, why=why))
+    append_line(new_job.fare, pb.PriceLine(kind=CALLED_OFF, minor_units=difference, why=why))
 
     is_longer = short_job.pay.total.minor_units > job.pay.total.minor_units
     if is_longer and new_job.follow_up.called_off_by == lifecycle.OPERATOR:

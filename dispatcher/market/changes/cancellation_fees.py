@@ -19,15 +19,13 @@ from dispatcher.market.travel.live_etas import came_no_nearer, estimate_pickup_d
 from dispatcher.pricing import cancellation
 from dispatcher.pricing.floors import explain_top_up
 from dispatcher.pricing.prices import build_waiting_line
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # A client who has seen no new position for longer than this during the approach cancels for free.
 MAX_UNSEEN_US = 300 * SECOND
 
 
-def judge_cancellation(state: MarketState, job: job_pb.Job, now_us: int) -> cancellation.Finding:
+def judge_cancellation(state: MarketState, job: pb.Job, now_us: int) -> cancellation.Finding:
     """Determine who would be at fault if the client cancelled the job now."""
     if is_late(state, job, now_us):
         return cancellation.RESERVED
@@ -38,26 +36,26 @@ def judge_cancellation(state: MarketState, job: job_pb.Job, now_us: int) -> canc
     booked_us = state.patience[job.job_id].until_us if job.is_booking else None
     # Riders need not wait for a pickup past the arrival time that we promised. Their own deadline is not our promise.
     is_promised = job.HasField("promise_time") and deadline_us(job) == NEVER
-    if booked_us is None and job.kind == types_pb.JOB_KIND_RIDE and is_promised:
+    if booked_us is None and job.kind == pb.JOB_KIND_RIDE and is_promised:
         booked_us = timestamp_us(job.promise_time)
 
     delay_us = estimate_pickup_delay_us(state, job, now_us)
     confirmed_job = confirm_arrival(state, job, now_us)
 
-    def judge(judged_job: job_pb.Job) -> cancellation.Finding:
+    def judge(judged_job: pb.Job) -> cancellation.Finding:
         return cancellation.judge_client_cancellation(
             judged_job, pickup_eta_us, policy.jobs, now_us, booked_us, delay_us
         )
 
     if confirmed_job.state != job.state:
         claimed = limit_free_cancellations(state, job, judge(job), now_us)
-        return cancellation.waive_fee(judge(confirmed_job)) if claimed.fault == job_pb.FAULT_CLIENT else claimed
+        return cancellation.waive_fee(judge(confirmed_job)) if claimed.fault == pb.FAULT_CLIENT else claimed
 
     finding = limit_free_cancellations(state, job, judge(confirmed_job), now_us)
     unseen_us = measure_unseen_us(state, job, now_us)
-    if finding.fault == job_pb.FAULT_CLIENT and unseen_us > MAX_UNSEEN_US:
-        why = build_reason(types_pb.REASON_CODE_COURIER_NOT_SEEN, Value(duration_us=unseen_us))
-        finding = cancellation.Finding(job_pb.FAULT_PLATFORM, why)
+    if finding.fault == pb.FAULT_CLIENT and unseen_us > MAX_UNSEEN_US:
+        why = build_reason(pb.REASON_CODE_COURIER_NOT_SEEN, Value(duration_us=unseen_us))
+        finding = cancellation.Finding(pb.FAULT_PLATFORM, why)
 
     if state.is_hourly(job.courier_id) or not came_no_nearer(state, job, delay_us, now_us):
         return finding
@@ -67,13 +65,13 @@ def judge_cancellation(state: MarketState, job: job_pb.Job, now_us: int) -> canc
 
 
 def build_cancellation_postings(
-    state: MarketState, job: job_pb.Job, row: policy_pb.CancellationRow | None, at_us: int
-) -> types_pb.Postings | None:
+    state: MarketState, job: pb.Job, row: pb.CancellationRow | None, at_us: int
+) -> pb.Postings | None:
     """Return the postings for cancelling an assigned job under ``row`` of the cancellation table, or None.
 
     A courier who has waited at the pickup earns at least the waiting pay. The platform tops up any shortfall.
     """
-    postings = journal.build_cancellation_postings(job, job.courier_id, row) or types_pb.Postings()
+    postings = journal.build_cancellation_postings(job, job.courier_id, row) or pb.Postings()
     policy = state.get_job_policy(job)
     arrived_us = timestamp_us(job.stops[FIRST].arrive_time)
     currency = policy.currency_code
@@ -85,15 +83,13 @@ def build_cancellation_postings(
             wait_line.minor_units -= compensation
             if compensation:
                 wait_line.why.CopyFrom(explain_top_up(wait_line.why, compensation, currency))
-            postings.MergeFrom(
-                journal.build_top_up_postings(job.courier_id, currency, wait_line) or types_pb.Postings()
-            )
+            postings.MergeFrom(journal.build_top_up_postings(job.courier_id, currency, wait_line) or pb.Postings())
 
     return postings if postings.legs else None
 
 
-def build_postponement_fee(state: MarketState, job: job_pb.Job, now_us: int) -> types_pb.Postings | None:
+def build_postponement_fee(state: MarketState, job: pb.Job, now_us: int) -> pb.Postings | None:
     """Return the postings for a postponement that releases the courier, which is charged like a cancellation."""
     finding = judge_cancellation(state, job, now_us)
-    row = cancellation.find_terms(state.get_job_policy(job).cancellations, job, job_pb.ACTOR_CLIENT, finding)
+    row = cancellation.find_terms(state.get_job_policy(job).cancellations, job, pb.ACTOR_CLIENT, finding)
     return build_cancellation_postings(state, job, row, now_us)

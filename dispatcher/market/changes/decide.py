@@ -62,14 +62,7 @@ from dispatcher.market.travel.plans import route_metres
 from dispatcher.market.travel.roads import lacks_route, used_routing_fallback
 from dispatcher.pricing.prices import append_line, count_follow_up, get_applied_surge, set_prices
 from dispatcher.pricing.tariffs import Rates
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.courier_service_pb2 import AnswerChangeRequest
-from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
-from gig.v1.operations_service_pb2 import InterveneRequest
-from gig.v1.transparency_service_pb2 import INTERVENTION_KIND_EDIT_JOB
-from gig.v1.types_pb2 import REASON_CODE_POSTPONED, Postings, Price, Reason
+from gig.v1 import pb
 
 # How each violated constraint is described to a client. Delays are rounded up to whole minutes, because the client
 # could otherwise work out the courier's position.
@@ -79,15 +72,15 @@ _DELAY_TEXTS = {
     "ride": "would ride {} longer than allowed",
 }
 
-POSTPONED = Reason(code=REASON_CODE_POSTPONED)
+POSTPONED = pb.Reason(code=pb.REASON_CODE_POSTPONED)
 BY_CLIENT = "the client changed the job"
 # The courier keeps moving, so a quote stays valid while its prices drift by no more than the cost of this much driving.
 SLACK_KM = 1
 SLACK_MINUTES = 2
 
 
-@decides(QuoteChangeRequest)
-def quote_change(state: MarketState, request: QuoteChangeRequest, context: Context) -> str:
+@decides(pb.QuoteChangeRequest)
+def quote_change(state: MarketState, request: pb.QuoteChangeRequest, context: Context) -> str:
     """Price a change and list any obstacles to it, without applying it."""
     now_us = context.now_us
     job = _get_changeable_job(state, request.job_id, request.client_id)
@@ -148,8 +141,8 @@ def quote_change(state: MarketState, request: QuoteChangeRequest, context: Conte
     return job.job_id
 
 
-@decides(ChangeJobRequest)
-def change_job(state: MarketState, request: ChangeJobRequest, context: Context) -> str:
+@decides(pb.ChangeJobRequest)
+def change_job(state: MarketState, request: pb.ChangeJobRequest, context: Context) -> str:
     """Accept a quoted change, which takes effect immediately unless the courier has to agree first."""
     now_us = context.now_us
     job = _get_changeable_job(state, request.job_id, request.client_id)
@@ -192,13 +185,13 @@ def change_job(state: MarketState, request: ChangeJobRequest, context: Context) 
     return job.job_id
 
 
-def _needs_answer(job: job_pb.Job, edit: Edit) -> bool:
+def _needs_answer(job: pb.Job, edit: Edit) -> bool:
     """Return whether a client's change needs the courier's consent. Hourly couriers are never asked."""
     return job.state in lifecycle.HELD and not (edit.is_minor or job.paid_by_hour)
 
 
 def _draft_intervention(
-    state: MarketState, edit: Edit, plan: Plan | None, delays: list[str], request: ChangeJobRequest, context: Context
+    state: MarketState, edit: Edit, plan: Plan | None, delays: list[str], request: pb.ChangeJobRequest, context: Context
 ) -> None:
     """Draft an operator's change as an intervention. Raise WrongState if it causes delays without ``accept_late``."""
     job = state.jobs[request.job_id]
@@ -212,8 +205,8 @@ def _draft_intervention(
         count_follow_up(new_job.follow_up, job, new_job.fare, new_job.pay)
 
     reason = request.reason.strip() or "the order was corrected"
-    intervention = InterveneRequest(operator_id=context.caller_id, reason=reason)
-    kind = INTERVENTION_KIND_EDIT_JOB
+    intervention = pb.InterveneRequest(operator_id=context.caller_id, reason=reason)
+    kind = pb.INTERVENTION_KIND_EDIT_JOB
     job_fields = get_job_fields(lifecycle.without_offer(job))
     record_intervention(context, kind, intervention, **job_fields)
     record_for_offered_couriers(state, context, kind, intervention, job, job_fields["courier_id"])
@@ -222,15 +215,15 @@ def _draft_intervention(
     draft_edit(state, edit, plan, context.live.seen(job.courier_id), BY_OPERATOR, context)
 
 
-@decides(AnswerChangeRequest)
-def answer_change(state: MarketState, request: AnswerChangeRequest, context: Context) -> str:
+@decides(pb.AnswerChangeRequest)
+def answer_change(state: MarketState, request: pb.AnswerChangeRequest, context: Context) -> str:
     """Record the courier's answer to a change. An accepted change that is no longer possible is withdrawn instead."""
     answer = request.answer
     job = get_held_job(state, answer.job_id, request.courier_id)
     position = context.live.seen(job.courier_id)
     _get_open_change(job, answer.change_id, ASKED, context.now_us)
 
-    if answer.answer == courier_pb.ANSWER_DECLINE:
+    if answer.answer == pb.ANSWER_DECLINE:
         draft_outcome(job, DECLINED, answer.reason, context)
         return job.job_id
 
@@ -253,8 +246,8 @@ def answer_change(state: MarketState, request: AnswerChangeRequest, context: Con
 
 def _check_and_edit(
     state: MarketState,
-    job: job_pb.Job,
-    change: job_pb.JobChange,
+    job: pb.Job,
+    change: pb.JobChange,
     visible_position: commands.PositionUpdate | None,
     now_us: int,
 ) -> tuple[Edit, Plan | None]:
@@ -295,7 +288,7 @@ def _check_and_edit(
 
 
 def _rebuild_quoted_edit(
-    state: MarketState, job: job_pb.Job, position: commands.PositionUpdate | None, now_us: int
+    state: MarketState, job: pb.Job, position: commands.PositionUpdate | None, now_us: int
 ) -> tuple[Edit, Plan | None]:
     """Revalidate and reprice the job's open change. Return the edit at the quoted prices, and the courier's plan.
 
@@ -328,7 +321,7 @@ def _rebuild_quoted_edit(
     return edit, plan
 
 
-def _update_quoted_price(current_price: Price, before: Price, after: Price) -> Price:
+def _update_quoted_price(current_price: pb.Price, before: pb.Price, after: pb.Price) -> pb.Price:
     """Return the quoted price ``after`` plus any waiting charges added since the quote."""
     price = copy_message(after)
     for line in current_price.lines[len(before.lines) :]:
@@ -336,23 +329,23 @@ def _update_quoted_price(current_price: Price, before: Price, after: Price) -> P
     return price
 
 
-def _is_near(quoted_price: Price, new_price: Price, rates: Rates) -> bool:
+def _is_near(quoted_price: pb.Price, new_price: pb.Price, rates: Rates) -> bool:
     slack = SLACK_KM * rates.per_km + SLACK_MINUTES * rates.per_minute
     return abs(new_price.total.minor_units - quoted_price.total.minor_units) <= slack
 
 
-def _build_late_fee(state: MarketState, edit: Edit, now_us: int) -> Postings | None:
+def _build_late_fee(state: MarketState, edit: Edit, now_us: int) -> pb.Postings | None:
     """Return the fee postings if a client's change ends a reservation late or releases the courier, otherwise None."""
     job = state.jobs[edit.job.job_id]
     if job.state in lifecycle.HELD and edit.job.state not in lifecycle.HELD:
         return build_postponement_fee(state, job, now_us)
     if edit.is_minor or is_pinned_to_employee(state, job):
         return None
-    return build_late_fee(state, job, job_pb.ACTOR_CLIENT, job_pb.FAULT_CLIENT, now_us)
+    return build_late_fee(state, job, pb.ACTOR_CLIENT, pb.FAULT_CLIENT, now_us)
 
 
 def _compute_fee_amount(state: MarketState, edit: Edit, now_us: int) -> int:
-    postings = _build_late_fee(state, edit, now_us) or Postings()
+    postings = _build_late_fee(state, edit, now_us) or pb.Postings()
     return sum(line.minor_units for line in to_price_lines(postings, CLIENT))
 
 
@@ -361,7 +354,7 @@ def time_out_change(state: MarketState, job_id: str, _now_us: int, drafts: Draft
     draft_outcome(state.jobs[job_id], TIMED_OUT, "the courier did not answer in time", drafts)
 
 
-def _get_changeable_job(state: MarketState, job_id: str, client_id: str) -> job_pb.Job:
+def _get_changeable_job(state: MarketState, job_id: str, client_id: str) -> pb.Job:
     """Return the client's job if it has been placed and has not ended, or raise NotFound, NotYours or WrongState."""
     job = lifecycle.without_offer(get_client_job(state, job_id, client_id))
     if job.state not in lifecycle.UNASSIGNED | lifecycle.HELD:
@@ -370,9 +363,7 @@ def _get_changeable_job(state: MarketState, job_id: str, client_id: str) -> job_
     return job
 
 
-def _get_open_change(
-    job: job_pb.Job, change_id: str, expected: job_pb.JobChangeState.ValueType, now_us: int
-) -> job_pb.JobChange:
+def _get_open_change(job: pb.Job, change_id: str, expected: pb.JobChangeState.ValueType, now_us: int) -> pb.JobChange:
     """Return the job's change if it is unexpired and in the ``expected`` state, or raise NotFound or WrongState."""
     change = job.change
     if change.change_id != change_id or (change.state == QUOTED and expected == ASKED):
@@ -380,7 +371,7 @@ def _get_open_change(
         raise NotFound("change", change_id, text)
 
     if change.state != expected:
-        name = value_name(job_pb.JobChangeState, change.state)
+        name = value_name(pb.JobChangeState, change.state)
         text = f"this change is already {name.replace('_', ' ')}"
         raise WrongState(f"CHANGE_{name.upper()}", text, job_id=job.job_id)
 
@@ -392,7 +383,7 @@ def _get_open_change(
     return change
 
 
-def _fill_etas(change: job_pb.JobChange, plan: Plan | None) -> None:
+def _fill_etas(change: pb.JobChange, plan: Plan | None) -> None:
     """Fill in the ETAs that the job's stops would have if the change took effect now."""
     del change.plan[:]
     if plan is not None:
@@ -400,8 +391,8 @@ def _fill_etas(change: job_pb.JobChange, plan: Plan | None) -> None:
         change.after.expected_dropoff_time.CopyFrom(change.plan[-1].expected_time)
 
 
-def build_terms(job: job_pb.Job, plan: Plan | None) -> job_pb.JobTerms:
-    terms = job_pb.JobTerms(
+def build_terms(job: pb.Job, plan: Plan | None) -> pb.JobTerms:
+    terms = pb.JobTerms(
         fare=job.fare,
         pay=job.pay,
         trip_distance_metres=job.trip_distance_metres,
@@ -419,9 +410,7 @@ def build_terms(job: job_pb.Job, plan: Plan | None) -> job_pb.JobTerms:
     return terms
 
 
-def draft_outcome(
-    job: job_pb.Job, outcome: job_pb.JobChangeState.ValueType, reason: str, drafts: Drafts
-) -> job_pb.JobChange:
+def draft_outcome(job: pb.Job, outcome: pb.JobChangeState.ValueType, reason: str, drafts: Drafts) -> pb.JobChange:
     """Draft the outcome of a change that was put to the courier, and return the closed change."""
     event = drafts.add()
     body = event.change_answered
@@ -439,7 +428,7 @@ def draft_edit(
     position: commands.PositionUpdate | None,
     reason: str,
     drafts: Drafts,
-    fee: Postings | None = None,
+    fee: pb.Postings | None = None,
 ) -> None:
     """Draft the events that put an edited job and its courier's new plan into effect.
 
@@ -457,7 +446,7 @@ def draft_edit(
     """
     job = state.jobs[edit.job.job_id]
     new_job = edit.job
-    event = events_pb.StopChanged(job=lifecycle.without_offer(new_job))
+    event = pb.StopChanged(job=lifecycle.without_offer(new_job))
     if is_pinned_to_employee(state, job):
         drafts.add(stop_changed=event)
         return
@@ -467,7 +456,7 @@ def draft_edit(
         set_time(event.job.change_time, drafts.now_us)
         announce_pickup(state, event.job, plan, disclose_to_client(state, new_job, position))
     elif job.state in lifecycle.HELD:
-        released = lifecycle.build_release_event(job, format_reason(POSTPONED), job_pb.FAULT_NOBODY, POSTPONED)
+        released = lifecycle.build_release_event(job, format_reason(POSTPONED), pb.FAULT_NOBODY, POSTPONED)
         released.came_no_nearer = reason == BY_CLIENT and judge_cancellation(state, job, drafts.now_us).came_no_nearer
         release_event = drafts.add(job_released=released)
         if fee is not None:
@@ -479,7 +468,7 @@ def draft_edit(
         for offer in get_open_offers(state, job.offer_id):
             drafts.add(offer_answered=build_withdrawal(offer, reason))
     elif new_job.state == lifecycle.SCHEDULED and not edit.is_minor:
-        end_reservation_or_offer(state, new_job, events_pb.RESERVATION_END_CHANGED, reason, drafts, fee)
+        end_reservation_or_offer(state, new_job, pb.RESERVATION_END_CHANGED, reason, drafts, fee)
         event.job.ClearField("reservation")
 
     event = drafts.add(stop_changed=event).stop_changed
@@ -489,7 +478,7 @@ def draft_edit(
             event.job.ClearField("queue_time")
         else:
             # Restart the maximum wait from now, even if the job was already queued.
-            drafts.add(job_queued=events_pb.JobQueued(job_id=job.job_id))
+            drafts.add(job_queued=pb.JobQueued(job_id=job.job_id))
 
 
 # --- Obstacles
@@ -518,7 +507,7 @@ def _find_obstacles(state: MarketState, edit: Edit, plan: Plan | None, now_us: i
     return obstacles
 
 
-def _describe_violation(new_job: job_pb.Job, violation: PlanViolation) -> str:
+def _describe_violation(new_job: pb.Job, violation: PlanViolation) -> str:
     if violation.constraint == "reserved":
         return "your courier would be late for their next job"
 

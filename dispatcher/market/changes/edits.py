@@ -33,32 +33,29 @@ from dispatcher.market.job_model.stops import (
 )
 from dispatcher.market.shared.job_checks import check_open, resolve_goods
 from dispatcher.market.state.market import MarketState
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import QuoteChangeRequest
+from gig.v1 import pb
 
 # The QuoteChangeRequest fields for the first and last stops.
 _END_STOP_FIELDS: dict[int, Literal["pickup", "dropoff"]] = {FIRST: "pickup", LAST: "dropoff"}
 
 
 def build_requested_change(
-    state: MarketState, job: job_pb.Job, request: QuoteChangeRequest, now_us: int
-) -> job_pb.JobChange:
+    state: MarketState, job: pb.Job, request: pb.QuoteChangeRequest, now_us: int
+) -> pb.JobChange:
     """Build a change with the requested stops and attributes. Raise InvalidField if nothing would change."""
-    change = job_pb.JobChange(waive_higher_fare=request.waive_higher_fare)
+    change = pb.JobChange(waive_higher_fare=request.waive_higher_fare)
     if request.HasField("spec"):
         new_job = _build_requested_job(state, job, request.spec)
         stops = _build_route_from_spec(state, copy_message(job), new_job)
         if get_attributes(new_job) != get_attributes(job):
-            change.attributes.CopyFrom(job_pb.JobAttributes(**get_attributes(new_job)))
+            change.attributes.CopyFrom(pb.JobAttributes(**get_attributes(new_job)))
     elif request.HasField("moved_stop"):
         stops = get_route(copy_message(job))
         moved_stop = request.moved_stop
         stop = find_latest_attempt(job, get_stop(job, moved_stop.stop_id, "moved_stop.stop_id"))
-        if stop.state != job_pb.STOP_STATE_FAILED:
+        if stop.state != pb.STOP_STATE_FAILED:
             check_open(job, stop, "STOP_REACHED")
-        merged_stop = merge_stop(state, stop, job_pb.Stop(place=moved_stop.place), replace=False)
+        merged_stop = merge_stop(state, stop, pb.Stop(place=moved_stop.place), replace=False)
         _update_stop(job, stops, stop, {"place": merged_stop.place})
     else:
         stops = _build_route_from_fields(state, job, request)
@@ -81,11 +78,11 @@ def build_requested_change(
     return change
 
 
-def _build_requested_job(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec) -> job_pb.Job:
+def _build_requested_job(state: MarketState, job: pb.Job, spec: pb.JobSpec) -> pb.Job:
     """Convert ``spec`` into a job. Raise InvalidField if it differs from ``job`` in a field that cannot change."""
-    new_job = fill_order(job_pb.Job(goods=job.goods), spec)
+    new_job = fill_order(pb.Job(goods=job.goods), spec)
     new_job.vendor_id = spec.vendor_id or job.vendor_id
-    if job.kind == types_pb.JOB_KIND_DELIVERY and spec.goods not in (types_pb.GOODS_UNSPECIFIED, job.goods):
+    if job.kind == pb.JOB_KIND_DELIVERY and spec.goods not in (pb.GOODS_UNSPECIFIED, job.goods):
         new_job.goods = resolve_goods(state, job.client_id, spec)
 
     fixed_fields = ["kind", "vendor_id"]
@@ -97,11 +94,11 @@ def _build_requested_job(state: MarketState, job: job_pb.Job, spec: job_pb.JobSp
     return new_job
 
 
-def _build_route_from_spec(state: MarketState, job: job_pb.Job, new_job: job_pb.Job) -> list[job_pb.JobStop]:
+def _build_route_from_spec(state: MarketState, job: pb.Job, new_job: pb.Job) -> list[pb.JobStop]:
     """Return the job's route, updated wherever the JobSpecs of ``job`` and ``new_job`` differ."""
     route = get_route(job)
     current_stops = get_ordered_stops(job)
-    old_spec_stops = fill_order(job_pb.Job(), to_job_spec(job)).stops
+    old_spec_stops = fill_order(pb.Job(), to_job_spec(job)).stops
     old_stops = [stop for stop in route if stop.purpose == BETWEEN]
     new_stops = new_job.stops[1:LAST]
 
@@ -115,7 +112,7 @@ def _build_route_from_spec(state: MarketState, job: job_pb.Job, new_job: job_pb.
         if index in matches:
             middle_stops.append(old_stops[matches[index]])
         else:
-            middle_stops.append(job_pb.JobStop(purpose=BETWEEN, **get_order_fields(stop)))
+            middle_stops.append(pb.JobStop(purpose=BETWEEN, **get_order_fields(stop)))
 
     # The new intermediate stops fill the slots of the old ones. Any extra stops go just before the last stop.
     stops = []
@@ -131,7 +128,7 @@ def _build_route_from_spec(state: MarketState, job: job_pb.Job, new_job: job_pb.
         new_stop = new_job.stops[new_rank]
         differences = {
             name: get_order_fields(new_stop).get(name)
-            for name in job_pb.Stop.DESCRIPTOR.fields_by_name
+            for name in pb.Stop.DESCRIPTOR.fields_by_name
             if getattr(new_stop, name) != getattr(old_spec_stops[old_rank], name)
         }
         if differences:
@@ -139,14 +136,14 @@ def _build_route_from_spec(state: MarketState, job: job_pb.Job, new_job: job_pb.
     return stops
 
 
-def _update_stop(job: job_pb.Job, stops: list[job_pb.JobStop], stop: job_pb.JobStop, fields: dict[str, Any]) -> None:
+def _update_stop(job: pb.Job, stops: list[pb.JobStop], stop: pb.JobStop, fields: dict[str, Any]) -> None:
     """Update ``stop`` within ``stops``, clearing fields set to None. For a failed stop, add a second attempt."""
-    has_failed = stop.state == job_pb.STOP_STATE_FAILED
+    has_failed = stop.state == pb.STOP_STATE_FAILED
     new_stop = build_second_attempt(stop) if has_failed else copy_message(stop)
     if stop.purpose == SECOND_ATTEMPT and "place" in fields:
         new_stop.ClearField("after")  # the pause before the attempt was for the old address
     clear_fields(new_stop, fields)
-    new_stop.MergeFrom(job_pb.JobStop(**fields))
+    new_stop.MergeFrom(pb.JobStop(**fields))
 
     if not has_failed:
         stops[stops.index(stop)] = new_stop
@@ -157,11 +154,11 @@ def _update_stop(job: job_pb.Job, stops: list[job_pb.JobStop], stop: job_pb.JobS
         stops.insert(LAST, new_stop)
 
 
-def _build_route_from_fields(state: MarketState, job: job_pb.Job, request: QuoteChangeRequest) -> list[job_pb.JobStop]:
+def _build_route_from_fields(state: MarketState, job: pb.Job, request: pb.QuoteChangeRequest) -> list[pb.JobStop]:
     """Return the route with the request's pickup, stops and drop-off. Raise InvalidField if it has too many stops."""
     stops = get_route(copy_message(job))
     list_start = _get_list_start(job)
-    if request.HasField("dropoff") and is_returning(job) and get_dropoff(job).state == job_pb.STOP_STATE_FAILED:
+    if request.HasField("dropoff") and is_returning(job) and get_dropoff(job).state == pb.STOP_STATE_FAILED:
         stops[LAST] = build_second_attempt(get_dropoff(job))
 
     for rank, field in _END_STOP_FIELDS.items():
@@ -184,13 +181,13 @@ def _build_route_from_fields(state: MarketState, job: job_pb.Job, request: Quote
         if index in matches:
             new_stops.append(merge_stop(state, old_stops[matches[index]], stop, replace=request.replace))
         else:
-            new_stops.append(job_pb.JobStop(purpose=BETWEEN, **get_order_fields(stop)))
+            new_stops.append(pb.JobStop(purpose=BETWEEN, **get_order_fields(stop)))
 
     stops[list_start:LAST] = new_stops
     return stops
 
 
-def _keep_past_wait(job: job_pb.Job, stops: list[job_pb.JobStop], now_us: int) -> None:
+def _keep_past_wait(job: pb.Job, stops: list[pb.JobStop], now_us: int) -> None:
     """If a change cuts short the wait for a time window, open the next stop's window now so the wait is still paid."""
     next_index = count_passed_stops(job)
     old_us = max(timestamp_us(stop.after) for stop in get_route(job)[next_index:])
@@ -199,28 +196,28 @@ def _keep_past_wait(job: job_pb.Job, stops: list[job_pb.JobStop], now_us: int) -
         set_time(stops[next_index].after, min(old_us, now_us))
 
 
-def _get_list_start(job: job_pb.Job) -> int:
+def _get_list_start(job: pb.Job) -> int:
     """Return the route index where a request's ``stops`` list starts, after the pickup and any passed stops."""
     return max(count_passed_stops(job), 1)
 
 
-def _get_first_set_field(request: QuoteChangeRequest) -> str:
+def _get_first_set_field(request: pb.QuoteChangeRequest) -> str:
     return next((name for name in ("spec", "moved_stop", "stops", "dropoff") if request.HasField(name)), "pickup")
 
 
 def merge_stop(
     state: MarketState,
-    old_stop: job_pb.JobStop,
-    update: job_pb.Stop | job_service_pb.Pickup | job_service_pb.Dropoff,
+    old_stop: pb.JobStop,
+    update: pb.Stop | pb.Pickup | pb.Dropoff,
     *,
     replace: bool,
-) -> job_pb.JobStop:
+) -> pb.JobStop:
     """Merge ``update`` into a copy of a stop. With ``replace``, also clear the optional fields that it omits."""
     stop = copy_message(old_stop)
     fields = get_order_fields(update)
     replaced_names = update.DESCRIPTOR.fields_by_name if replace else fields.keys() - {"details"}
     clear_fields(stop, [name for name in replaced_names if name != "place" or name in fields])
-    stop.MergeFrom(job_pb.JobStop(**fields))
+    stop.MergeFrom(pb.JobStop(**fields))
 
     # Keep the old label only if the new place is close by, since it would otherwise mislead the courier.
     if not (replace or stop.place.label) and measure_distance_m(state, old_stop, stop) <= MAX_CORRECTION_M:
@@ -229,7 +226,7 @@ def merge_stop(
 
 
 def _match_stops(
-    state: MarketState, old_stops: Sequence[job_pb.JobStop], new_stops: Sequence[job_pb.Stop | job_pb.JobStop]
+    state: MarketState, old_stops: Sequence[pb.JobStop], new_stops: Sequence[pb.Stop | pb.JobStop]
 ) -> dict[int, int]:
     """Map each index in ``new_stops`` to the index of the same stop in ``old_stops``, if there is one.
 
@@ -261,9 +258,7 @@ def _match_stops(
 
 
 @contextmanager
-def use_request_field_names(
-    job: job_pb.Job, route: Sequence[job_pb.JobStop], request: QuoteChangeRequest
-) -> Iterator[None]:
+def use_request_field_names(job: pb.Job, route: Sequence[pb.JobStop], request: pb.QuoteChangeRequest) -> Iterator[None]:
     """Rewrite JobSpec paths in InvalidField errors to refer to the request's own fields."""
     try:
         yield
@@ -278,7 +273,7 @@ def use_request_field_names(
             else:
                 stop_path = _END_STOP_FIELDS.get(rank, f"stops.stops[{rank - _get_list_start(job)}]")
 
-            stop_type = job_service_pb.Dropoff if rank in _END_STOP_FIELDS else job_pb.Stop
+            stop_type = pb.Dropoff if rank in _END_STOP_FIELDS else pb.Stop
             for name in stop_type.DESCRIPTOR.fields_by_name:
                 spec_path = get_spec_path(rank, name)
                 if f"{error.field}.".startswith(f"{spec_path}."):

@@ -27,15 +27,13 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.pricing.prices import METER, remove_lines, set_final_fare
 from dispatcher.pricing.tariffs import is_flat
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import RepriceRideRequest
+from gig.v1 import pb
 
 BY_DRIVER = "the driver has priced the ride again"
 
 
-@decides(RepriceRideRequest)
-def reprice_ride(state: MarketState, request: RepriceRideRequest, context: Context) -> str:
+@decides(pb.RepriceRideRequest)
+def reprice_ride(state: MarketState, request: pb.RepriceRideRequest, context: Context) -> str:
     """Move a ride's drop-off to the driver's position, set its fare to the taximeter amount, or both.
 
     If the ride is no longer assigned to this driver, the request is kept for an operator to decide.
@@ -74,9 +72,9 @@ def reprice_ride(state: MarketState, request: RepriceRideRequest, context: Conte
     return job.job_id
 
 
-def _check_request(state: MarketState, job: job_pb.Job, request: RepriceRideRequest) -> None:
+def _check_request(state: MarketState, job: pb.Job, request: pb.RepriceRideRequest) -> None:
     has_meter = request.HasField("meter_minor_units")
-    if job.kind != types_pb.JOB_KIND_RIDE:
+    if job.kind != pb.JOB_KIND_RIDE:
         raise InvalidField("job_id", "must refer to a ride", "NOT_A_RIDE")
     if not (request.ends_here or has_meter):
         raise InvalidField("meter_minor_units", "is required unless ends_here is set")
@@ -84,7 +82,7 @@ def _check_request(state: MarketState, job: job_pb.Job, request: RepriceRideRequ
         check_taximeter(state, job)
 
 
-def check_taximeter(state: MarketState, job: job_pb.Job) -> None:
+def check_taximeter(state: MarketState, job: pb.Job) -> None:
     """Raise WrongState if the job has an agreed price or was priced under a policy without taximeters."""
     if job.has_agreed_fare:
         raise WrongState("NO_TAXIMETER", "this ride has an agreed price, so no taximeter applies", job_id=job.job_id)
@@ -92,7 +90,7 @@ def check_taximeter(state: MarketState, job: job_pb.Job) -> None:
         raise WrongState("NO_TAXIMETER", "this market uses fixed prices, not taximeters", job_id=job.job_id)
 
 
-def _end_here(state: MarketState, job: job_pb.Job, position: PositionUpdate | None, now_us: int) -> job_pb.Job:
+def _end_here(state: MarketState, job: pb.Job, position: PositionUpdate | None, now_us: int) -> pb.Job:
     """Return the job with its drop-off moved to the driver's position and any unreached stops removed.
 
     The trip is priced along the ordered route up to the car's closest approach to the next stop, then to the new end.
@@ -131,14 +129,14 @@ def _end_here(state: MarketState, job: job_pb.Job, position: PositionUpdate | No
     return new_job
 
 
-def _draft_decision(job: job_pb.Job, new_job: job_pb.Job, context: Context) -> job_pb.JobChange:
+def _draft_decision(job: pb.Job, new_job: pb.Job, context: Context) -> pb.JobChange:
     """Draft the change as a decision that the client can contest, and return the change."""
     event = context.add()
     body = event.change_answered
     body.client_id = job.client_id
     body.decision_id = context.new_id("change outcome", event)
     body.change.CopyFrom(
-        job_pb.JobChange(
+        pb.JobChange(
             change_id=body.decision_id,
             job_id=job.job_id,
             state=MADE,

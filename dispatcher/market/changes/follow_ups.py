@@ -54,11 +54,7 @@ from dispatcher.market.state.rules import Context
 from dispatcher.market.travel.disclosure import disclose_to_client
 from dispatcher.policy.defaults import second_attempt_pause_us
 from dispatcher.pricing.prices import add_waiting, count_follow_up, set_prices
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.types_pb2 import Reason
+from gig.v1 import pb
 from matching.loads import LOAD_FIELDS
 
 # How far a courier may move an address. Without a limit, the client could be charged for a much longer return.
@@ -69,29 +65,27 @@ LATE_CHOICE_US = 60 * SECOND
 # --- Follow-ups chosen by the policy
 
 
-def may_follow_up(job: job_pb.Job) -> bool:
+def may_follow_up(job: pb.Job) -> bool:
     """Return whether a job can continue past its last stop if goods remain undelivered."""
     return lifecycle.has_goods_aboard(job) and not is_returning(job)
 
 
-def explain_return(job: job_pb.Job) -> Reason:
+def explain_return(job: pb.Job) -> pb.Reason:
     """Return the reason why a job's goods were not delivered."""
     if job.follow_up.called_off_by:
-        return Reason(code=types_pb.REASON_CODE_CALLED_OFF)
+        return pb.Reason(code=pb.REASON_CODE_CALLED_OFF)
     if any(stop.nobody_there for stop in job.stops):
-        return Reason(code=types_pb.REASON_CODE_NOBODY_THERE)
-    return Reason(code=types_pb.REASON_CODE_NOT_COMPLETED)
+        return pb.Reason(code=pb.REASON_CODE_NOBODY_THERE)
+    return pb.Reason(code=pb.REASON_CODE_NOT_COMPLETED)
 
 
-def draft_follow_up(
-    state: MarketState, job: job_pb.Job, report: events_pb.StopReported, at_us: int, drafts: Drafts
-) -> bool:
+def draft_follow_up(state: MarketState, job: pb.Job, report: pb.StopReported, at_us: int, drafts: Drafts) -> bool:
     """Draft the last stop's ``report`` and add follow-up stops to the job. Return whether any were added.
 
     Nothing is drafted if all goods were delivered, or if the market cannot serve the longer trip.
     """
     missed_stops = _find_missed_stops(get_route(job))
-    has_failed = report.step == courier_pb.PROGRESS_STEP_FAILED
+    has_failed = report.step == pb.PROGRESS_STEP_FAILED
     if not (missed_stops or has_failed):
         return False
 
@@ -143,14 +137,14 @@ def draft_follow_up(
     return True
 
 
-def _find_missed_stops(route: Sequence[job_pb.JobStop]) -> list[job_pb.JobStop]:
+def _find_missed_stops(route: Sequence[pb.JobStop]) -> list[pb.JobStop]:
     """Return the failed stops whose goods are still on board. Stops that only load goods are excluded."""
     return [stop for stop in find_unretried_stops(route) if stop.unloaded.ByteSize() or not stop.loaded.ByteSize()]
 
 
-def _build_second_attempts(state: MarketState, job: job_pb.Job, missed: list[job_pb.JobStop]) -> list[job_pb.JobStop]:
+def _build_second_attempts(state: MarketState, job: pb.Job, missed: list[pb.JobStop]) -> list[pb.JobStop]:
     """Return a second attempt for each ``missed`` stop that has not had one, if the policy calls for them."""
-    if state.get_job_policy(job).jobs.nobody_there.follow_up != job_pb.FOLLOW_UP_KIND_SECOND_ATTEMPT:
+    if state.get_job_policy(job).jobs.nobody_there.follow_up != pb.FOLLOW_UP_KIND_SECOND_ATTEMPT:
         return []
 
     repeated_ids = {stop.first_attempt_id for stop in job.stops}
@@ -166,7 +160,7 @@ def _build_second_attempts(state: MarketState, job: job_pb.Job, missed: list[job
     return []
 
 
-def build_return_stop(job: job_pb.Job) -> job_pb.JobStop:
+def build_return_stop(job: pb.Job) -> pb.JobStop:
     """Build a return stop at the address of the job's latest return, or at the pickup if there was none."""
     for stop in reversed(job.stops):
         if stop.purpose == RETURN:
@@ -174,8 +168,8 @@ def build_return_stop(job: job_pb.Job) -> job_pb.JobStop:
     return _build_return_to(job.stops[FIRST])
 
 
-def _build_return_to(stop: job_pb.JobStop) -> job_pb.JobStop:
-    return job_pb.JobStop(purpose=RETURN, place=stop.place, details=stop.details if stop.HasField("details") else None)
+def _build_return_to(stop: pb.JobStop) -> pb.JobStop:
+    return pb.JobStop(purpose=RETURN, place=stop.place, details=stop.details if stop.HasField("details") else None)
 
 
 # --- Follow-ups chosen by the courier or an operator
@@ -183,10 +177,10 @@ def _build_return_to(stop: job_pb.JobStop) -> job_pb.JobStop:
 
 def choose_follow_up(
     state: MarketState,
-    job: job_pb.Job,
-    stop: job_pb.JobStop,
-    choice: courier_pb.Progress,
-    by: job_pb.Actor.ValueType,
+    job: pb.Job,
+    stop: pb.JobStop,
+    choice: pb.Progress,
+    by: pb.Actor.ValueType,
     at_us: int,
     context: Context,
 ) -> None:
@@ -208,7 +202,7 @@ def choose_follow_up(
         DispatchError: The choice is not possible.
     """
     now_us = context.now_us
-    if job.follow_up.called_off_by and choice.step == courier_pb.PROGRESS_STEP_TRY_AGAIN:
+    if job.follow_up.called_off_by and choice.step == pb.PROGRESS_STEP_TRY_AGAIN:
         if by == lifecycle.COURIER and job.follow_up.called_off_by != by:
             raise WrongState("CALLED_OFF", "an operator has called this delivery off: ask the desk", job_id=job.job_id)
         called_off_job = job
@@ -219,8 +213,8 @@ def choose_follow_up(
     current_job, paused_us = _convert_pause_to_service(job, next_index, at_us)
     behind = get_route(job)[:next_index]
     ahead = get_route(current_job)[next_index:]
-    is_return = choice.step == courier_pb.PROGRESS_STEP_RETURN
-    if behind[LAST].state == job_pb.STOP_STATE_OPEN and behind[LAST].purpose == SECOND_ATTEMPT:
+    is_return = choice.step == pb.PROGRESS_STEP_RETURN
+    if behind[LAST].state == pb.STOP_STATE_OPEN and behind[LAST].purpose == SECOND_ATTEMPT:
         text = "a second attempt is in progress: report it as COMPLETED or FAILED first"
         raise WrongState("STOP_OPEN", text, job_id=job.job_id)
 
@@ -242,9 +236,7 @@ def choose_follow_up(
             new_stops = _add_attempt(state, current_job, get_stop(current_job, stop.stop_id), ahead, choice, by)
             limit_job = job
 
-        check_edit(
-            state, job, [*behind, *new_stops], now_us, by_operator=True, may_leave_map=by == job_pb.ACTOR_OPERATOR
-        )
+        check_edit(state, job, [*behind, *new_stops], now_us, by_operator=True, may_leave_map=by == pb.ACTOR_OPERATOR)
         new_job = _price_route(
             state, current_job, behind, new_stops, pause_us=paused_us, position=visible_position, now_us=now_us
         )
@@ -260,7 +252,7 @@ def choose_follow_up(
         raise WrongState("NO_ROOM", "the vehicle has no room for this stop's load", job_id=job.job_id)
 
 
-def price_without_follow_ups(state: MarketState, job: job_pb.Job, at_us: int, context: Context) -> job_pb.Job | None:
+def price_without_follow_ups(state: MarketState, job: pb.Job, at_us: int, context: Context) -> pb.Job | None:
     """Price the job as if it ended at the courier's position. Return None if its follow-ups cannot be dropped."""
     route = get_route(job)
     next_index = count_passed_stops(job)
@@ -269,7 +261,7 @@ def price_without_follow_ups(state: MarketState, job: job_pb.Job, at_us: int, co
 
     current_job, paused_us = _convert_pause_to_service(job, next_index, at_us)
     position = get_pricing_position(state, job, at_us, context)
-    end = job_pb.JobStop(purpose=RETURN, is_chosen=True)  # manually chosen stops carry no fee
+    end = pb.JobStop(purpose=RETURN, is_chosen=True)  # manually chosen stops carry no fee
     end.place.position.latitude, end.place.position.longitude = find_courier_position(state, job, position)
 
     with suppress(InvalidField):  # the job must be able to end even if there is no route to this position
@@ -281,14 +273,14 @@ def price_without_follow_ups(state: MarketState, job: job_pb.Job, at_us: int, co
     return None
 
 
-def get_pricing_position(state: MarketState, job: job_pb.Job, at_us: int, context: Context) -> PositionUpdate | None:
+def get_pricing_position(state: MarketState, job: pb.Job, at_us: int, context: Context) -> PositionUpdate | None:
     """Return the position from which to price a choice made at ``at_us``, or None to price from the previous stop."""
     if at_us < context.now_us - LATE_CHOICE_US:
         return None
     return disclose_to_client(state, job, state.position_for_pay(job.courier_id, context.live.seen(job.courier_id)))
 
 
-def _convert_pause_to_service(job: job_pb.Job, index: int, at_us: int) -> tuple[job_pb.Job, int]:
+def _convert_pause_to_service(job: pb.Job, index: int, at_us: int) -> tuple[pb.Job, int]:
     """Return a copy of the job in which the pause before the attempt at route ``index`` counts as service time.
 
     Also return how much of the pause had elapsed by ``at_us``, in microseconds. That time is still paid.
@@ -307,18 +299,18 @@ def _convert_pause_to_service(job: job_pb.Job, index: int, at_us: int) -> tuple[
 
 def _add_attempt(
     state: MarketState,
-    job: job_pb.Job,
-    stop: job_pb.JobStop,
-    ahead: list[job_pb.JobStop],
-    choice: courier_pb.Progress,
-    by: job_pb.Actor.ValueType,
-) -> list[job_pb.JobStop]:
+    job: pb.Job,
+    stop: pb.JobStop,
+    ahead: list[pb.JobStop],
+    choice: pb.Progress,
+    by: pb.Actor.ValueType,
+) -> list[pb.JobStop]:
     """Add an attempt at ``stop`` to ``ahead`` and drop any return. The policy restores it if goods remain."""
-    if by == lifecycle.COURIER and stop.is_chosen and stop.state == job_pb.STOP_STATE_FAILED:
+    if by == lifecycle.COURIER and stop.is_chosen and stop.state == pb.STOP_STATE_FAILED:
         # Every extra attempt and return would increase the fare and pay.
         raise WrongState("TRIED_AGAIN", "ask an operator to allow another attempt at this stop", job_id=job.job_id)
 
-    if stop.state == job_pb.STOP_STATE_FAILED:
+    if stop.state == pb.STOP_STATE_FAILED:
         attempt = build_second_attempt(stop)
         attempt.is_chosen = True
     elif stop.purpose == SECOND_ATTEMPT and stop in ahead:
@@ -346,17 +338,17 @@ def _add_attempt(
     return [*other_stops, attempt]  # the last stop determines the outcome and any cash fare
 
 
-def _move_to_chosen_place(state: MarketState, stop: job_pb.JobStop, choice: courier_pb.Progress) -> job_pb.JobStop:
+def _move_to_chosen_place(state: MarketState, stop: pb.JobStop, choice: pb.Progress) -> pb.JobStop:
     if not choice.HasField("place"):
         return stop
-    return merge_stop(state, stop, job_pb.Stop(place=choice.place), replace=False)
+    return merge_stop(state, stop, pb.Stop(place=choice.place), replace=False)
 
 
-def are_follow_ups(stops: list[job_pb.JobStop]) -> bool:
+def are_follow_ups(stops: list[pb.JobStop]) -> bool:
     return all(stop.purpose in (SECOND_ATTEMPT, RETURN) for stop in stops)
 
 
-def _replace_attempts_with_return(job: job_pb.Job, ahead: list[job_pb.JobStop]) -> job_pb.JobStop:
+def _replace_attempts_with_return(job: pb.Job, ahead: list[pb.JobStop]) -> pb.JobStop:
     """Return the job's existing return stop, or a new one to replace the second attempts in ``ahead``."""
     if not are_follow_ups(ahead):
         text = "goods can only be returned after the last booked stop: complete it, or report that nobody is there"
@@ -369,13 +361,13 @@ def _replace_attempts_with_return(job: job_pb.Job, ahead: list[job_pb.JobStop]) 
 
 def _price_route(
     state: MarketState,
-    job: job_pb.Job,
-    behind: list[job_pb.JobStop],
-    ahead: list[job_pb.JobStop],
+    job: pb.Job,
+    behind: list[pb.JobStop],
+    ahead: list[pb.JobStop],
     pause_us: int,
     position: PositionUpdate | None,
     now_us: int,
-) -> job_pb.Job:
+) -> pb.Job:
     """Return the job priced for the stops in ``behind``, followed by a pause and then the stops in ``ahead``."""
     # Price the pause as service time. Pricing it as a wait for a time window would include every delay so far.
     paused_stop = copy_message(ahead[FIRST])
@@ -385,11 +377,11 @@ def _price_route(
 
     next_stop = get_route(new_job)[len(behind)]
     next_stop.ClearField("service_time")
-    next_stop.MergeFrom(job_pb.JobStop(**get_order_fields(ahead[FIRST])))
+    next_stop.MergeFrom(pb.JobStop(**get_order_fields(ahead[FIRST])))
     return new_job
 
 
-def _limit_prices(new_job: job_pb.Job, limit_job: job_pb.Job, by: job_pb.Actor.ValueType) -> None:
+def _limit_prices(new_job: pb.Job, limit_job: pb.Job, by: pb.Actor.ValueType) -> None:
     """Cap the fare of ``new_job`` at that of ``limit_job``. Cap the pay too if the courier made the choice."""
     pay = copy_cheapest(new_job.pay, limit_job.pay) if by == lifecycle.COURIER else copy_message(new_job.pay)
     set_prices(new_job, copy_cheapest(new_job.fare, limit_job.fare), pay, limit_job.surge)
@@ -397,10 +389,10 @@ def _limit_prices(new_job: job_pb.Job, limit_job: job_pb.Job, by: job_pb.Actor.V
 
 def draft_new_stops(
     state: MarketState,
-    job: job_pb.Job,
-    new_job: job_pb.Job,
-    next_stop: job_pb.JobStop,
-    by: job_pb.Actor.ValueType,
+    job: pb.Job,
+    new_job: pb.Job,
+    next_stop: pb.JobStop,
+    by: pb.Actor.ValueType,
     position: PositionUpdate | None,
     drafts: Drafts,
 ) -> Plan:
@@ -413,7 +405,7 @@ def draft_new_stops(
     assert plan is not None, "the job must have a courier"
 
     is_return = next_stop.purpose == RETURN
-    kind = job_pb.FOLLOW_UP_KIND_RETURN if is_return else job_pb.FOLLOW_UP_KIND_SECOND_ATTEMPT
-    body = events_pb.StopChanged(job=new_job, plan=plan.stops, stop_id=next_stop.stop_id, follow_up=kind, by=by)
+    kind = pb.FOLLOW_UP_KIND_RETURN if is_return else pb.FOLLOW_UP_KIND_SECOND_ATTEMPT
+    body = pb.StopChanged(job=new_job, plan=plan.stops, stop_id=next_stop.stop_id, follow_up=kind, by=by)
     drafts.add(stop_changed=body)
     return plan

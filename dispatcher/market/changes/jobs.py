@@ -62,8 +62,7 @@ from dispatcher.pricing.prices import (
 )
 from geo.travel.models import scalar_great_circle_m
 from geo.units import Point
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # Address corrections that add up to no more than this many metres are treated as not affecting the courier's work.
 MAX_CORRECTION_M = 100
@@ -81,16 +80,16 @@ class Edit(NamedTuple):
         is_minor: Whether the change only corrects addresses or instructions, leaving the work and prices unchanged.
     """
 
-    job: job_pb.Job
+    job: pb.Job
     is_minor: bool
 
 
 def check_edit(
     state: MarketState,
-    job: job_pb.Job,
-    route: Sequence[job_pb.JobStop],
+    job: pb.Job,
+    route: Sequence[pb.JobStop],
     now_us: int,
-    attributes: job_pb.JobAttributes | None = None,
+    attributes: pb.JobAttributes | None = None,
     **options: bool,
 ) -> None:
     """Validate a new route with ``check_job`` and its ``options``. Raise WrongState if it alters a reached stop."""
@@ -121,13 +120,13 @@ def check_edit(
 
 def edit_job(
     state: MarketState,
-    job: job_pb.Job,
-    route: Sequence[job_pb.JobStop],
+    job: pb.Job,
+    route: Sequence[pb.JobStop],
     position: PositionUpdate | None,
     now_us: int,
     *,
     surge: Surge | None = None,
-    attributes: job_pb.JobAttributes | None = None,
+    attributes: pb.JobAttributes | None = None,
     is_driven: bool = False,
 ) -> Edit:
     """Return a copy of the job with a new ``route`` and a recalculated trip, prices and promise.
@@ -171,7 +170,7 @@ def edit_job(
     return Edit(new_job, is_minor)
 
 
-def _move_due_pickup(state: MarketState, job: job_pb.Job, new_job: job_pb.Job, now_us: int) -> None:
+def _move_due_pickup(state: MarketState, job: pb.Job, new_job: pb.Job, now_us: int) -> None:
     """Recalculate the due pickup time on ``new_job``, unless the courier has already reached the pickup."""
     if count_passed_stops(job):
         return
@@ -193,29 +192,29 @@ def _move_due_pickup(state: MarketState, job: job_pb.Job, new_job: job_pb.Job, n
     new_job.is_booking = is_kept or due_pickup_us(new_job) > now_us + state.job_rules.lead_time_us
 
 
-def measure_distance_m(state: MarketState, start: job_pb.JobStop, end: job_pb.JobStop | job_pb.Stop) -> float:
+def measure_distance_m(state: MarketState, start: pb.JobStop, end: pb.JobStop | pb.Stop) -> float:
     """Return the metres between two stops. On road networks, use the straight line to ignore one-way streets."""
     start_point = _get_point(start)
     end_point = _get_point(end)
     if state.roads.profiles:
         return scalar_great_circle_m(*start_point, *end_point)
 
-    metres, _ = _measure_leg(state, job_pb.Job(), start_point, end_point)
+    metres, _ = _measure_leg(state, pb.Job(), start_point, end_point)
     return metres
 
 
-def _get_point(stop: job_pb.JobStop | job_pb.Stop) -> Point:
+def _get_point(stop: pb.JobStop | pb.Stop) -> Point:
     return to_point(stop.place.position)
 
 
-def _measure_leg(state: MarketState, job: job_pb.Job, start: Point, end: Point) -> tuple[float, float]:
+def _measure_leg(state: MarketState, job: pb.Job, start: Point, end: Point) -> tuple[float, float]:
     """Return the distance in metres and the travel time in seconds from ``start`` to ``end``."""
     if start == end:
         return 0.0, 0.0
     return measure_leg(state, start, end, get_priced_profile(state.roads, job), state.time_us)[:2]
 
 
-def _measure_correction_m(state: MarketState, before: job_pb.Job, after: job_pb.Job) -> float:
+def _measure_correction_m(state: MarketState, before: pb.Job, after: pb.Job) -> float:
     """Return how far the stops moved in total, or infinity if more than addresses and instructions changed."""
     old_route = get_route(before)
     new_route = get_route(after)
@@ -230,12 +229,12 @@ def _measure_correction_m(state: MarketState, before: job_pb.Job, after: job_pb.
     )
 
 
-def _get_terms(stops: Iterable[job_pb.JobStop], *without: str) -> list[tuple[int, dict[str, Any]]]:
+def _get_terms(stops: Iterable[pb.JobStop], *without: str) -> list[tuple[int, dict[str, Any]]]:
     """Return each stop's ID and order fields, for comparing routes."""
     return [(stop.stop_id, get_order_fields(stop, *without)) for stop in stops]
 
 
-def find_courier_position(state: MarketState, job: job_pb.Job, position: PositionUpdate | None) -> Point:
+def find_courier_position(state: MarketState, job: pb.Job, position: PositionUpdate | None) -> Point:
     """Return the courier's position for pricing. ``position`` is the one shown to the client, if known.
 
     The last stop reached is used instead if it was reported more recently, or if the client could not tell it apart
@@ -246,7 +245,7 @@ def find_courier_position(state: MarketState, job: job_pb.Job, position: Positio
 
     position = position or PositionUpdate(*to_point(state.last_position(job.courier_id, None)), 0)
     for stop in reversed(job.stops):
-        at_us = timestamp_us(stop.end_time if stop.state == job_pb.STOP_STATE_SERVED else stop.arrive_time)
+        at_us = timestamp_us(stop.end_time if stop.state == pb.STOP_STATE_SERVED else stop.arrive_time)
         if not at_us:
             continue
 
@@ -264,7 +263,7 @@ def find_courier_position(state: MarketState, job: job_pb.Job, position: Positio
 # --- Prices
 
 
-def _choose_surge(state: MarketState, job: job_pb.Job, new_job: job_pb.Job, now_us: int) -> Surge:
+def _choose_surge(state: MarketState, job: pb.Job, new_job: pb.Job, now_us: int) -> Surge:
     """Choose the surge multiplier for an edited job.
 
     The current surge applies if the pickup is brought forward or moved to a place with higher surge. If the pickup is
@@ -287,7 +286,7 @@ def _choose_surge(state: MarketState, job: job_pb.Job, new_job: job_pb.Job, now_
 
 
 def _price_change(
-    state: MarketState, job: job_pb.Job, new_job: job_pb.Job, here: Point, surge: Surge, now_us: int, *, is_driven: bool
+    state: MarketState, job: pb.Job, new_job: pb.Job, here: Point, surge: Surge, now_us: int, *, is_driven: bool
 ) -> None:
     """Set the trip on ``new_job``, and adjust its fare and pay by the price difference between the two routes.
 
@@ -331,18 +330,18 @@ def _price_change(
     if job.state == lifecycle.PICKED_UP:  # cutting a trip short must not be cheaper than cancelling it
         min_fare = min(compute_call_off_fee(policy.cancellations, job), job.fare.total.minor_units)
         append_line(
-            fare, build_remaining_fee_line(min_fare, fare.lines, types_pb.PRICE_LINE_KIND_MINIMUM, policy.currency_code)
+            fare, build_remaining_fee_line(min_fare, fare.lines, pb.PRICE_LINE_KIND_MINIMUM, policy.currency_code)
         )
 
     check_price(max(fare.total.minor_units, pay.total.minor_units), policy.currency_code)
     set_prices(new_job, fare, pay, new_trip.surge)
 
 
-def _copy_trip(job: job_pb.Job) -> job_pb.Job:
-    return job_pb.Job(stops=job.stops, trip_distance_metres=job.trip_distance_metres, trip_duration=job.trip_duration)
+def _copy_trip(job: pb.Job) -> pb.Job:
+    return pb.Job(stops=job.stops, trip_distance_metres=job.trip_distance_metres, trip_duration=job.trip_duration)
 
 
-def resume(job: job_pb.Job) -> job_pb.Job:
+def resume(job: pb.Job) -> pb.Job:
     """Return a copy of a called-off delivery with the call-off cleared and its previous fare restored."""
     resumed_job = copy_message(job)
     remove_lines(resumed_job.fare, CALLED_OFF)
@@ -350,14 +349,14 @@ def resume(job: job_pb.Job) -> job_pb.Job:
     return resumed_job
 
 
-def remove_call_off(job: job_pb.Job) -> job_pb.Job:
+def remove_call_off(job: pb.Job) -> pb.Job:
     """Return a called-off delivery with its previous fare and no return stop. Other jobs are returned unchanged."""
     if not (job.follow_up.called_off_by and is_returning(job)):
         return job
     return with_route(resume(job), get_route(job)[:LAST])
 
 
-def limit_prices(job: job_pb.Job, new_job: job_pb.Job, *, keeps_fare: bool) -> None:
+def limit_prices(job: pb.Job, new_job: pb.Job, *, keeps_fare: bool) -> None:
     """Keep the pay on ``new_job`` from falling below the accepted pay. With ``keeps_fare``, also cap the fare."""
     priced_job = copy_message(new_job)
     fare = copy_cheapest(job.fare, priced_job.fare) if keeps_fare else priced_job.fare
@@ -368,7 +367,7 @@ def limit_prices(job: job_pb.Job, new_job: job_pb.Job, *, keeps_fare: bool) -> N
     set_prices(new_job, fare, pay, job.surge if keeps_surge else priced_job.surge)
 
 
-def _measure_detour(state: MarketState, job: job_pb.Job, new_job: job_pb.Job, here: Point) -> tuple[int, int]:
+def _measure_detour(state: MarketState, job: pb.Job, new_job: pb.Job, here: Point) -> tuple[int, int]:
     """Return the metres and seconds that moving the pickup adds to the route of a courier at ``here``.
 
     If other stops come first, measure from the old pickup to the new one, so that the price does not reveal them.
@@ -390,20 +389,20 @@ def _measure_detour(state: MarketState, job: job_pb.Job, new_job: job_pb.Job, he
 # --- Promised arrival time
 
 
-def _set_promise(job: job_pb.Job, at_us: int | None) -> None:
+def _set_promise(job: pb.Job, at_us: int | None) -> None:
     job.ClearField("promise_time")
     if at_us is not None:
         set_time(job.promise_time, at_us)
 
 
-def _extend_promise(state: MarketState, job: job_pb.Job, eta_us: int = 0) -> None:
+def _extend_promise(state: MarketState, job: pb.Job, eta_us: int = 0) -> None:
     """Extend the promised arrival time if the trip has become longer or ``eta_us`` is later."""
     promise_us = compute_promise_us(job, state.get_job_rules(job))
     if job.HasField("promise_time") and promise_us is not None and deadline_us(job) == NEVER:
         _set_promise(job, max(promise_us, timestamp_us(job.promise_time), eta_us))
 
 
-def compute_min_delay_us(state: MarketState, job: job_pb.Job, now_us: int) -> int:
+def compute_min_delay_us(state: MarketState, job: pb.Job, now_us: int) -> int:
     """Return how long after its promise a waiting job would arrive if a courier were at the pickup now, or 0."""
     if not job.HasField("promise_time"):
         return 0
@@ -411,7 +410,7 @@ def compute_min_delay_us(state: MarketState, job: job_pb.Job, now_us: int) -> in
     return max(arrival_us - timestamp_us(job.promise_time), 0)
 
 
-def promise_from_now(state: MarketState, job: job_pb.Job, now_us: int) -> None:
+def promise_from_now(state: MarketState, job: pb.Job, now_us: int) -> None:
     """Reset the promise as if the job had been placed now, or at its due pickup time if that is later."""
     open_ended_job = copy_message(job)
     open_ended_job.stops[LAST].ClearField("before")
@@ -421,9 +420,7 @@ def promise_from_now(state: MarketState, job: job_pb.Job, now_us: int) -> None:
 # --- Effects on the courier
 
 
-def release_if_postponed(
-    state: MarketState, job: job_pb.Job, route: Sequence[job_pb.JobStop], now_us: int
-) -> job_pb.Job:
+def release_if_postponed(state: MarketState, job: pb.Job, route: Sequence[pb.JobStop], now_us: int) -> pb.Job:
     """Return an unassigned copy of the job if ``route`` delays pickup by more than the lead time, otherwise the job."""
     if job.state not in (lifecycle.ASSIGNED, lifecycle.AT_PICKUP):
         return job
@@ -442,7 +439,7 @@ def release_if_postponed(
 
 
 def plan_after_change(
-    state: MarketState, new_job: job_pb.Job, position: PositionUpdate | None, now_us: int, **options: bool
+    state: MarketState, new_job: pb.Job, position: PositionUpdate | None, now_us: int, **options: bool
 ) -> Plan | None:
     """Return the courier's plan after a change, or None if unassigned. ``options`` go to ``find_changed_plan``."""
     if new_job.state not in lifecycle.HELD:
@@ -467,7 +464,7 @@ def extend_promise_if_needed(state: MarketState, edit: Edit, plan: Plan | None, 
         promise_from_now(state, job, now_us)
 
 
-def announce_pickup(state: MarketState, new_job: job_pb.Job, plan: Plan, position: PositionUpdate | None) -> None:
+def announce_pickup(state: MarketState, new_job: pb.Job, plan: Plan, position: PositionUpdate | None) -> None:
     """Update the pickup distance and announced ETA, so that moving the pickup does not make the courier look late."""
     job = state.jobs[new_job.job_id]
     if (get_route_points(job)[FIRST], due_pickup_us(job)) != (
@@ -480,7 +477,7 @@ def announce_pickup(state: MarketState, new_job: job_pb.Job, plan: Plan, positio
         set_time(new_job.announced_pickup_time, announced_us)
 
 
-def bars_vehicle(state: MarketState, new_job: job_pb.Job) -> bool:
+def bars_vehicle(state: MarketState, new_job: pb.Job) -> bool:
     """Return whether a new stop is in a zone that bans the assigned courier's vehicle."""
     before = state.build_job_row(new_job.job_id)
     after = state.with_jobs(new_job).build_job_row(new_job.job_id)
@@ -488,7 +485,7 @@ def bars_vehicle(state: MarketState, new_job: job_pb.Job) -> bool:
     return bool(after.barred_vehicles & ~before.barred_vehicles & int(vehicle))
 
 
-def check_vehicle(state: MarketState, new_job: job_pb.Job, field: str) -> None:
+def check_vehicle(state: MarketState, new_job: pb.Job, field: str) -> None:
     """Raise InvalidField for ``field`` if the assigned courier's vehicle cannot reach a new stop."""
     if bars_vehicle(state, new_job):
         raise InvalidField(field, "is in a zone that does not allow the assigned courier's vehicle", "ZONE")
@@ -496,6 +493,6 @@ def check_vehicle(state: MarketState, new_job: job_pb.Job, field: str) -> None:
         raise InvalidField(field, "cannot be reached with the assigned courier's vehicle", "NO_WAY")
 
 
-def copy_cheapest(*prices: types_pb.Price) -> types_pb.Price:
+def copy_cheapest(*prices: pb.Price) -> pb.Price:
     """Return a copy of the lowest price, preferring the first in a tie."""
     return copy_message(min(prices, key=lambda price: price.total.minor_units))

@@ -13,8 +13,7 @@ from dispatcher.market.shared.job_limit import has_next_ride
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from geo.units import Ints
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from matching.problem import Insertion
 from matching.schedule import enumerate_orders
 
@@ -27,8 +26,8 @@ ViolationKey = tuple[str, str]
 
 def find_changed_plan(
     state: MarketState,
-    old_job: job_pb.Job,
-    job: job_pb.Job,
+    old_job: pb.Job,
+    job: pb.Job,
     position_delta: PositionDelta,
     now_us: int,
     *,
@@ -89,7 +88,7 @@ def find_changed_plan(
     return problem.find_best_plan(all_orders, judge, default_order, job.job_id)
 
 
-def _build_default_order(courier: courier_pb.Courier, job_id: str, other_count: int, own_count: int) -> Ints:
+def _build_default_order(courier: pb.Courier, job_id: str, other_count: int, own_count: int) -> Ints:
     """Return the stop order that puts the job's new stops in the slots of its old stops in the current plan.
 
     The stops of other jobs are numbered first, and then the job's own. If the job has more stops than before, the extra

@@ -22,10 +22,9 @@ from dispatcher.market.travel.disclosure import scatter_e7
 from dispatcher.market.travel.plans import update_etas
 from geo.positions.cells import cell_at
 from geo.units import E7, to_e7
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
-Event = events_pb.Event
+Event = pb.Event
 
 
 def courier_online(state: MarketState, event: Event) -> None:
@@ -33,9 +32,9 @@ def courier_online(state: MarketState, event: Event) -> None:
     state.standing.former_names.note_courier(body.courier_id)
 
     old_courier = state.couriers.get(body.courier_id)
-    courier = courier_pb.Courier(
+    courier = pb.Courier(
         courier_id=body.courier_id,
-        state=courier_pb.COURIER_STATE_FREE,
+        state=pb.COURIER_STATE_FREE,
         profile=body.profile,
         online_time=event.time,
         free_time=event.time,
@@ -147,7 +146,7 @@ def courier_offline(state: MarketState, event: Event) -> None:
 
     state.clocks[body.courier_id].advance(courier.state, occurred_us(body, state.time_us))
     state.clocks[body.courier_id].away_us += duration_us(body.away)
-    courier.state = courier_pb.COURIER_STATE_OFFLINE
+    courier.state = pb.COURIER_STATE_OFFLINE
     refresh_courier(state, courier)
 
 
@@ -208,7 +207,7 @@ def queue_left(state: MarketState, event: Event) -> None:
     body = event.queue_left
     queue = state.zone_queues.by_zone[body.zone]
     if body.reason == TOOK_JOB:
-        place = courier_pb.KeptPlace(zone=body.zone, ticket=queue[body.courier_id].ticket, leave_time=event.time)
+        place = pb.KeptPlace(zone=body.zone, ticket=queue[body.courier_id].ticket, leave_time=event.time)
         state.couriers[body.courier_id].kept_place.CopyFrom(place)
 
     queue.leave(body.courier_id, state.time_us)

@@ -30,20 +30,15 @@ from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.vehicles import default_capacity
 from dispatcher.pricing.terms import LONG_SHIFT_US
 from geo.units import to_e7
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, GoOnlineRequest, SetDestinationRequest
+from gig.v1 import pb
 
-OFFLINE = courier_pb.COURIER_STATE_OFFLINE
+OFFLINE = pb.COURIER_STATE_OFFLINE
 SILENT_PHONE = "the phone was silent"
 WENT_OFFLINE = "the courier went offline"
 
 
-@decides(GoOnlineRequest)
-def go_online(state: MarketState, request: GoOnlineRequest, context: Context) -> str:
+@decides(pb.GoOnlineRequest)
+def go_online(state: MarketState, request: pb.GoOnlineRequest, context: Context) -> str:
     """Start a shift."""
     online = request.online
     state.standing.account(request.courier_id).check_unrestricted()
@@ -65,7 +60,7 @@ def go_online(state: MarketState, request: GoOnlineRequest, context: Context) ->
     if not profile.HasField("capacity"):
         profile.capacity.CopyFrom(default_capacity(state, request.courier_id, profile.vehicle_type))
 
-    event = events_pb.CourierOnline(
+    event = pb.CourierOnline(
         courier_id=request.courier_id,
         courier_number=state.courier_index.get(request.courier_id, len(state.columns.ids)),
         profile=profile,
@@ -86,8 +81,8 @@ def go_online(state: MarketState, request: GoOnlineRequest, context: Context) ->
     return request.courier_id
 
 
-@decides(GoOfflineRequest)
-def go_offline(state: MarketState, request: GoOfflineRequest, context: Context) -> str:
+@decides(pb.GoOfflineRequest)
+def go_offline(state: MarketState, request: pb.GoOfflineRequest, context: Context) -> str:
     """End a shift at the courier's request, backdated to when they tapped the button."""
     offline = request.offline
     now_us = context.now_us
@@ -97,7 +92,7 @@ def go_offline(state: MarketState, request: GoOfflineRequest, context: Context) 
         return request.courier_id
 
     get_working_courier(state, request.courier_id, offline.goods_keeper)
-    release_work(state, courier, WENT_OFFLINE, job_pb.FAULT_COURIER, context)
+    release_work(state, courier, WENT_OFFLINE, pb.FAULT_COURIER, context)
     if tap is None or not late_clocking.is_in_shift(courier, tap, now_us):
         close_shift(state, courier, offline.reason, now_us, context, offline.goods_keeper)
         return request.courier_id
@@ -114,7 +109,7 @@ def go_offline(state: MarketState, request: GoOfflineRequest, context: Context) 
 @decides(commands.EndSilentShift)
 def end_silent_shift(state: MarketState, request: commands.EndSilentShift, context: Context) -> str:
     """End a courier's shift because their phone has gone silent. The courier is not at fault."""
-    take_offline(state, request.courier_id, SILENT_PHONE, job_pb.FAULT_NOBODY, context)
+    take_offline(state, request.courier_id, SILENT_PHONE, pb.FAULT_NOBODY, context)
     return request.courier_id
 
 
@@ -122,17 +117,13 @@ def end_silent_shift(state: MarketState, request: commands.EndSilentShift, conte
 def end_long_shift(state: MarketState, request: commands.EndLongShift, context: Context) -> str:
     """End a shift that the courier probably forgot to end. Nobody is at fault, and the courier keeps any goods."""
     courier = _get_online_courier(state, request.courier_id)
-    why = types_pb.Reason(
-        code=types_pb.REASON_CODE_LONG_SHIFT, values=[types_pb.ReasonValue(duration_us=LONG_SHIFT_US)]
-    )
-    release_work(state, courier, format_reason(why), job_pb.FAULT_NOBODY, context, why)
+    why = pb.Reason(code=pb.REASON_CODE_LONG_SHIFT, values=[pb.ReasonValue(duration_us=LONG_SHIFT_US)])
+    release_work(state, courier, format_reason(why), pb.FAULT_NOBODY, context, why)
     close_shift(state, courier, format_reason(why), context.now_us, context, COURIER_KEEPS)
     return request.courier_id
 
 
-def take_offline(
-    state: MarketState, courier_id: str, reason: str, fault: job_pb.Fault.ValueType, drafts: Drafts
-) -> None:
+def take_offline(state: MarketState, courier_id: str, reason: str, fault: pb.Fault.ValueType, drafts: Drafts) -> None:
     """End a shift now, or after the last drop-off if the courier has already picked up a job.
 
     ``fault`` assigns responsibility for any accepted jobs that are returned to the queue.
@@ -142,8 +133,8 @@ def take_offline(
     close_shift(state, courier, reason, drafts.now_us, drafts)
 
 
-@decides(courier_pb.SetBreakRequest)
-def set_break(state: MarketState, request: courier_pb.SetBreakRequest, context: Context) -> str:
+@decides(pb.SetBreakRequest)
+def set_break(state: MarketState, request: pb.SetBreakRequest, context: Context) -> str:
     """Start or end a break. Starting one withdraws any open offer, but jobs and reservations are kept."""
     courier = _get_online_courier(state, request.courier_id)
     if not courier.hourly_wage:
@@ -151,7 +142,7 @@ def set_break(state: MarketState, request: courier_pb.SetBreakRequest, context: 
 
     if request.on_break:
         if courier.offer_id:
-            why = types_pb.Reason(code=types_pb.REASON_CODE_BREAK)
+            why = pb.Reason(code=pb.REASON_CODE_BREAK)
             context.add(offer_answered=build_withdrawal(state.offers.open[courier.offer_id], why))
         leave_zone_queues(state, courier.courier_id, "went offline", context)
 
@@ -161,27 +152,27 @@ def set_break(state: MarketState, request: courier_pb.SetBreakRequest, context: 
     return courier.courier_id
 
 
-@decides(SetDestinationRequest)
-def set_destination(state: MarketState, request: SetDestinationRequest, context: Context) -> str:
+@decides(pb.SetDestinationRequest)
+def set_destination(state: MarketState, request: pb.SetDestinationRequest, context: Context) -> str:
     """Set the courier's destination, limiting new offers to jobs that end closer to it. Open offers are unaffected."""
     courier = _get_online_courier(state, request.courier_id)
     destination = request.destination if request.HasField("destination") else None
     context.add(
-        courier_destination_set=events_pb.CourierDestinationSet(courier_id=courier.courier_id, destination=destination)
+        courier_destination_set=pb.CourierDestinationSet(courier_id=courier.courier_id, destination=destination)
     )
     return courier.courier_id
 
 
-@decides(events_pb.CourierClockEstimated)
-def record_clock_offset(state: MarketState, request: events_pb.CourierClockEstimated, context: Context) -> str:
+@decides(pb.CourierClockEstimated)
+def record_clock_offset(state: MarketState, request: pb.CourierClockEstimated, context: Context) -> str:
     """Record the clock offset of the courier's device, so that it survives a server restart."""
     courier = state.courier(request.courier_id)
     context.add(courier_clock_estimated=request)
     return courier.courier_id
 
 
-@decides(AnswerOfferRequest)
-def answer_offer(state: MarketState, request: AnswerOfferRequest, context: Context) -> str:
+@decides(pb.AnswerOfferRequest)
+def answer_offer(state: MarketState, request: pb.AnswerOfferRequest, context: Context) -> str:
     """Accept or decline an open offer. If an accepted offer is no longer feasible, it is withdrawn instead."""
     answer = request.answer
     offer = state.offers.open.get(answer.offer_id) or state.offers.for_reservations.get(answer.offer_id)
@@ -194,17 +185,15 @@ def answer_offer(state: MarketState, request: AnswerOfferRequest, context: Conte
 
     if offer.offer_id in state.offers.for_reservations:
         answer_ahead(state, offer, answer, context.now_us, context)
-    elif answer.answer == courier_pb.ANSWER_ACCEPT:
+    elif answer.answer == pb.ANSWER_ACCEPT:
         _accept_if_possible(state, offer, request, context)
     else:
         check_reason(state.couriers[offer.courier_id].hourly_wage, "answer.reason", answer.reason)
-        context.add(offer_answered=build_answer(offer, courier_pb.OFFER_OUTCOME_DECLINED, answer.reason))
+        context.add(offer_answered=build_answer(offer, pb.OFFER_OUTCOME_DECLINED, answer.reason))
     return offer.offer_id
 
 
-def _accept_if_possible(
-    state: MarketState, offer: offer_pb.Offer, request: AnswerOfferRequest, context: Context
-) -> None:
+def _accept_if_possible(state: MarketState, offer: pb.Offer, request: pb.AnswerOfferRequest, context: Context) -> None:
     """Draft the acceptance. An offer that may be stale is replanned first, and withdrawn if it no longer fits."""
     stops = []
     if has_basis_changed(state, state.couriers[offer.courier_id], offer.round_sequence, offer.policy_version):
@@ -218,9 +207,7 @@ def _accept_if_possible(
     acceptance = accept(state, with_plan(offer, stops), request.answer.reason, context.now_us, context)
     acceptance.plan.extend(stops)
     for other in get_other_offers(state, offer):
-        context.add(
-            offer_answered=build_answer(other, courier_pb.OFFER_OUTCOME_TAKEN, "another courier accepted first")
-        )
+        context.add(offer_answered=build_answer(other, pb.OFFER_OUTCOME_TAKEN, "another courier accepted first"))
 
 
 def build_closed_offer_error(state: MarketState, offer_id: str, courier_id: str) -> Exception:
@@ -231,7 +218,7 @@ def build_closed_offer_error(state: MarketState, offer_id: str, courier_id: str)
     if closed_offer.courier_id != courier_id:
         return NotYours("NOT_YOUR_OFFER", "this offer was made to another courier", offer_id=offer_id)
 
-    outcome = value_name(courier_pb.OfferOutcome, closed_offer.outcome).upper()
+    outcome = value_name(pb.OfferOutcome, closed_offer.outcome).upper()
     texts = {
         "ACCEPTED": "you have already accepted this offer",
         "DECLINED": "you have already declined this offer",
@@ -243,8 +230,8 @@ def build_closed_offer_error(state: MarketState, offer_id: str, courier_id: str)
 
 
 def get_working_courier(
-    state: MarketState, courier_id: str, keeper: job_pb.GoodsKeeper.ValueType = NOBODY_KEEPS
-) -> courier_pb.Courier:
+    state: MarketState, courier_id: str, keeper: pb.GoodsKeeper.ValueType = NOBODY_KEEPS
+) -> pb.Courier:
     """Return an online courier, or raise NotFound or WrongState. Reject a closing shift unless it can end now."""
     courier = _get_online_courier(state, courier_id)
     if courier.closing and not can_end_now(state, courier, keeper):
@@ -253,7 +240,7 @@ def get_working_courier(
     return courier
 
 
-def _get_online_courier(state: MarketState, courier_id: str) -> courier_pb.Courier:
+def _get_online_courier(state: MarketState, courier_id: str) -> pb.Courier:
     """Return an online courier, or raise NotFound or WrongState."""
     courier = state.courier(courier_id)
     if courier.state == OFFLINE:

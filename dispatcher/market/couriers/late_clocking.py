@@ -14,53 +14,51 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context
 from dispatcher.pricing.terms import LONG_SHIFT_US
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1.months_pb2 import Shift, ShiftClaim
+from gig.v1 import pb
 
 # Every report is slightly delayed, so differences of less than this many seconds are not worth an operator's review.
 MIN_CLAIM_S = 120
 
-TapReport = courier_pb.GoOnline | courier_pb.GoOffline | courier_pb.SetBreakRequest
+TapReport = pb.GoOnline | pb.GoOffline | pb.SetBreakRequest
 
 
-def read_tap(courier_id: str, report: TapReport, context: Context) -> events_pb.Occurred | None:
+def read_tap(courier_id: str, report: TapReport, context: Context) -> pb.Occurred | None:
     """Return a tap's reported time and the device's clock offset, or None if the report has no timestamp."""
     if not report.HasField("occurred_time"):
         return None
 
     offset = duration(context.live.clock_offset_us(courier_id))
-    return events_pb.Occurred(reported_time=report.occurred_time, clock_offset=offset)
+    return pb.Occurred(reported_time=report.occurred_time, clock_offset=offset)
 
 
-def find_start_tap_us(courier: courier_pb.Courier | None, tap: events_pb.Occurred, now_us: int) -> int:
+def find_start_tap_us(courier: pb.Courier | None, tap: pb.Occurred, now_us: int) -> int:
     """Return the market time of a shift's start tap, clamped to the past day and to the end of the previous shift."""
     last_end_us = timestamp_us(courier.timekeeping.last_shift.end_time) if courier else 0
     return max(tap_us(tap, now_us), now_us - DAY_US, last_end_us)
 
 
-def is_in_shift(courier: courier_pb.Courier, tap: events_pb.Occurred, now_us: int) -> bool:
+def is_in_shift(courier: pb.Courier, tap: pb.Occurred, now_us: int) -> bool:
     """Return whether a tap falls after the start of the courier's latest shift. If not, its timestamp is wrong."""
     return tap_us(tap, now_us) // SECOND >= _get_start_tap_s(courier)
 
 
-def count_tap(tap: events_pb.Occurred, earliest_us: int, now_us: int) -> int:
+def count_tap(tap: pb.Occurred, earliest_us: int, now_us: int) -> int:
     """Set and return a tap's effective market time: when it happened, but no earlier than ``earliest_us``."""
     at_us = tap_us(tap, now_us)
     if at_us < earliest_us:
         at_us = min(earliest_us, now_us)
-        tap.bound = events_pb.OCCURRED_BOUND_ORDER
+        tap.bound = pb.OCCURRED_BOUND_ORDER
 
     tap.time.CopyFrom(timestamp(at_us))
     return at_us
 
 
-def draft_break(courier: courier_pb.Courier, tap: events_pb.Occurred | None, drafts: Drafts, *, on_break: bool) -> None:
+def draft_break(courier: pb.Courier, tap: pb.Occurred | None, drafts: Drafts, *, on_break: bool) -> None:
     """Draft the start or end of a break.
 
     If both reports arrive late, the tap times are used, but the break is never shorter than the gap between arrivals.
     """
-    event = drafts.add(courier_break_set=events_pb.CourierBreakSet(courier_id=courier.courier_id, on_break=on_break))
+    event = drafts.add(courier_break_set=pb.CourierBreakSet(courier_id=courier.courier_id, on_break=on_break))
     if tap is None or not is_in_shift(courier, tap, drafts.now_us):
         return
 
@@ -71,7 +69,7 @@ def draft_break(courier: courier_pb.Courier, tap: events_pb.Occurred | None, dra
     event.courier_break_set.occurred.CopyFrom(tap)
 
 
-def build_ended_shift(state: MarketState, courier: courier_pb.Courier, at_us: int, end_tap_us: int) -> Shift:
+def build_ended_shift(state: MarketState, courier: pb.Courier, at_us: int, end_tap_us: int) -> pb.Shift:
     """Build the timesheet row for a shift that ends at ``at_us``, leaving its ID unset.
 
     If the courier is on a break, paid time ends at the start of the break.
@@ -88,7 +86,7 @@ def build_ended_shift(state: MarketState, courier: courier_pb.Courier, at_us: in
     return shift
 
 
-def revise_shift(state: MarketState, courier: courier_pb.Courier, tap: events_pb.Occurred, drafts: Drafts) -> bool:
+def revise_shift(state: MarketState, courier: pb.Courier, tap: pb.Occurred, drafts: Drafts) -> bool:
     """Draft a revision to a shift that ended before the courier's tap arrived. Return whether anything changed.
 
     A revised shift is marked for checking, because any break reports sent along with the tap will have been rejected.
@@ -109,17 +107,15 @@ def revise_shift(state: MarketState, courier: courier_pb.Courier, tap: events_pb
     shift.needs_check = True
     currency = state.policy.currency_code
     postings = wages.build_wage_postings(shift, courier.courier_id, currency, earlier.gross_minor_units)
-    revised = events_pb.ShiftRevised(
-        courier_id=courier.courier_id, shift=shift, earlier_shift=earlier, postings=postings
-    )
+    revised = pb.ShiftRevised(courier_id=courier.courier_id, shift=shift, earlier_shift=earlier, postings=postings)
     event = drafts.add(shift_revised=revised)
     event.shift_revised.decision_id = drafts.new_id("shift", event)
     return True
 
 
-def _add_claim(shift: Shift, courier: courier_pb.Courier, end_tap_s: int) -> None:
+def _add_claim(shift: pb.Shift, courier: pb.Courier, end_tap_s: int) -> None:
     """Attach a claim and mark the shift for checking if the tap times would add at least MIN_CLAIM_S of work."""
-    claim = ShiftClaim()
+    claim = pb.ShiftClaim()
     claim.start_time.seconds = _get_start_tap_s(courier)
     claim.end_time.seconds = courier.timekeeping.break_tap_time.seconds or end_tap_s
     claim.breaks.seconds = max(shift.breaks.seconds - courier.timekeeping.excess_breaks.seconds, 0)
@@ -128,5 +124,5 @@ def _add_claim(shift: Shift, courier: courier_pb.Courier, end_tap_s: int) -> Non
         shift.needs_check = True
 
 
-def _get_start_tap_s(courier: courier_pb.Courier) -> int:
+def _get_start_tap_s(courier: pb.Courier) -> int:
     return courier.timekeeping.start_tap_time.seconds or courier.online_time.seconds

@@ -27,10 +27,7 @@ from dispatcher.market.job_model.stops import FIRST, LAST, to_stop_key
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.plans import left_us
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +53,7 @@ def find_lost_jobs(state: MarketState, courier_id: str) -> Iterator[LostJob]:
         yield LostJob(job_id, courier_id, since_us, counts_from_us + end_after_us)
 
 
-def _estimate_dropoff_us(state: MarketState, courier: courier_pb.Courier, job_id: str) -> int:
+def _estimate_dropoff_us(state: MarketState, courier: pb.Courier, job_id: str) -> int:
     """Return the market time, in microseconds, at which the courier is expected to leave the drop-off."""
     for stop in courier.plan:
         if to_stop_key(stop) == state.visits[job_id][LAST].key:
@@ -73,13 +70,13 @@ def describe_lost_job(state: MarketState, lost_job: LostJob, now_us: int) -> str
         f"The phone of courier {lost_job.courier_id}, who has picked up job {lost_job.job_id}, has been silent for "
         f"{format_duration(now_us - lost_job.silent_since_us)}."
     )
-    if job.kind == types_pb.JOB_KIND_DELIVERY:
+    if job.kind == pb.JOB_KIND_DELIVERY:
         return f"{silence} The job stays open. Call the courier. Then complete it, hand it over, or end it."
 
     rule = state.get_job_policy(job).jobs.lost_contact
     return (
         f"{silence} If it stays silent, the job ends as failed at "
-        f"{format_time(lost_job.ends_us, state.time_zone)} (at fault: {format_choice(job_pb.Fault, rule.fault)}). "
+        f"{format_time(lost_job.ends_us, state.time_zone)} (at fault: {format_choice(pb.Fault, rule.fault)}). "
         f"The client then pays {format_percent(rule.fare_basis_points)} of the fare, and the courier gets "
         f"{format_percent(rule.pay_basis_points)} of the pay, paid immediately for the distance already driven. "
         "Call the courier and the client. "
@@ -87,13 +84,13 @@ def describe_lost_job(state: MarketState, lost_job: LostJob, now_us: int) -> str
     )
 
 
-@decides(events_pb.ContactLost)
-def record_lost_contact(state: MarketState, request: events_pb.ContactLost, context: Context) -> str:
+@decides(pb.ContactLost)
+def record_lost_contact(state: MarketState, request: pb.ContactLost, context: Context) -> str:
     """Record lost contact with a courier who has picked up a job. Other couriers and repeat reports are ignored."""
     courier = state.courier(request.courier_id)
-    if courier.state == courier_pb.COURIER_STATE_WITH_JOB and not courier.HasField("silent_since"):
+    if courier.state == pb.COURIER_STATE_WITH_JOB and not courier.HasField("silent_since"):
         context.add(
-            contact_lost=events_pb.ContactLost(
+            contact_lost=pb.ContactLost(
                 courier_id=courier.courier_id,
                 last_heard_time=timestamp(min(timestamp_us(request.last_heard_time), context.now_us)),
                 job_ids=get_picked_up_job_ids(state, courier),
@@ -102,8 +99,8 @@ def record_lost_contact(state: MarketState, request: events_pb.ContactLost, cont
     return courier.courier_id
 
 
-@decides(events_pb.ContactRegained)
-def record_regained_contact(state: MarketState, request: events_pb.ContactRegained, context: Context) -> str:
+@decides(pb.ContactRegained)
+def record_regained_contact(state: MarketState, request: pb.ContactRegained, context: Context) -> str:
     """Record that contact with a courier has been restored. Do nothing if it was not lost."""
     courier = state.courier(request.courier_id)
     if courier.HasField("silent_since"):
@@ -120,8 +117,8 @@ def end_lost_jobs(state: MarketState, request: commands.EndLostJobs, context: Co
 
     jobs = list(find_lost_jobs(state, courier.courier_id))
     overdue_jobs = [job for job in jobs if job.ends_us <= context.now_us]
-    delivery_ids = [job.job_id for job in jobs if state.jobs[job.job_id].kind == types_pb.JOB_KIND_DELIVERY]
-    postings = types_pb.Postings()
+    delivery_ids = [job.job_id for job in jobs if state.jobs[job.job_id].kind == pb.JOB_KIND_DELIVERY]
+    postings = pb.Postings()
     for job in overdue_jobs:
         if job.job_id in delivery_ids:
             continue
@@ -133,30 +130,30 @@ def end_lost_jobs(state: MarketState, request: commands.EndLostJobs, context: Co
     # already ending.
     has_ended_all = overdue_jobs and len(overdue_jobs) == len(jobs)
     if has_ended_all and (courier.closing or not courier.hourly_wage):
-        release_work(state, courier, format_reason(SILENT), job_pb.FAULT_NOBODY, context)
+        release_work(state, courier, format_reason(SILENT), pb.FAULT_NOBODY, context)
         draft_keeping(courier.courier_id, delivery_ids, COURIER_KEEPS, context)
         end_shift(state, courier.courier_id, format_reason(SILENT), postings, context.now_us, context)
     return courier.courier_id
 
 
-def _build_job_failed(state: MarketState, lost_job: LostJob, now_us: int) -> events_pb.JobFailed:
+def _build_job_failed(state: MarketState, lost_job: LostJob, now_us: int) -> pb.JobFailed:
     job = state.jobs[lost_job.job_id]
     next_state(job, Step.LOSE)
     policy = state.get_job_policy(job)
     rule = policy.jobs.lost_contact
     shares = rule.fare_basis_points, rule.pay_basis_points
 
-    return events_pb.JobFailed(
+    return pb.JobFailed(
         job_id=lost_job.job_id,
         courier_id=lost_job.courier_id,
         reason=format_reason(SILENT),
         postings=journal.build_lost_contact_postings(job, *shares, state.policy.tax_basis_points),
         fault=rule.fault,
         why=build_reason(
-            types_pb.REASON_CODE_CONTACT_LOST,
+            pb.REASON_CODE_CONTACT_LOST,
             Value(name=format_time(lost_job.silent_since_us, state.time_zone)),
             Value(duration_us=now_us - lost_job.silent_since_us),
         ),
-        by=job_pb.ACTOR_RULE,
+        by=pb.ACTOR_RULE,
         policy_version=policy.version,
     )

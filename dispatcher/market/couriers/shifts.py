@@ -17,49 +17,42 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.pricing import floors
 from dispatcher.pricing.terms import LONG_SHIFT_US, QUIET_S
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.months_pb2 import Shift
-from gig.v1.types_pb2 import Reason
+from gig.v1 import pb
 
-COURIER_KEEPS = job_pb.GOODS_KEEPER_COURIER
-NOBODY_KEEPS = job_pb.GOODS_KEEPER_UNSPECIFIED
+COURIER_KEEPS = pb.GOODS_KEEPER_COURIER
+NOBODY_KEEPS = pb.GOODS_KEEPER_UNSPECIFIED
 _FAULT_REASONS = {
-    job_pb.FAULT_COURIER: Reason(code=types_pb.REASON_CODE_WENT_OFFLINE),
-    job_pb.FAULT_NOBODY: SILENT,
-    job_pb.FAULT_PLATFORM: Reason(code=types_pb.REASON_CODE_RESTRICTED),
+    pb.FAULT_COURIER: pb.Reason(code=pb.REASON_CODE_WENT_OFFLINE),
+    pb.FAULT_NOBODY: SILENT,
+    pb.FAULT_PLATFORM: pb.Reason(code=pb.REASON_CODE_RESTRICTED),
 }
 
 
-def get_picked_up_job_ids(state: MarketState, courier: courier_pb.Courier) -> list[str]:
+def get_picked_up_job_ids(state: MarketState, courier: pb.Courier) -> list[str]:
     """Return the IDs of the jobs that the courier has picked up but not yet finished."""
     return [job_id for job_id in courier.job_ids if state.jobs[job_id].state == lifecycle.PICKED_UP]
 
 
-def begin_shift(state: MarketState, online: events_pb.CourierOnline, drafts: Drafts) -> None:
+def begin_shift(state: MarketState, online: pb.CourierOnline, drafts: Drafts) -> None:
     """Bring a courier online, and resume delivery of any goods kept since their last shift."""
     drafts.add(courier_online=online)
     if online.courier_id in state.couriers:
         draft_keeping(online.courier_id, state.couriers[online.courier_id].job_ids, NOBODY_KEEPS, drafts)
 
 
-def draft_keeping(
-    courier_id: str, job_ids: Iterable[str], keeper: job_pb.GoodsKeeper.ValueType, drafts: Drafts
-) -> None:
+def draft_keeping(courier_id: str, job_ids: Iterable[str], keeper: pb.GoodsKeeper.ValueType, drafts: Drafts) -> None:
     """Record who keeps the goods for these jobs between the courier's shifts."""
     for job_id in job_ids:
-        drafts.add(goods_kept=events_pb.GoodsKept(job_id=job_id, courier_id=courier_id, keeper=keeper))
+        drafts.add(goods_kept=pb.GoodsKept(job_id=job_id, courier_id=courier_id, keeper=keeper))
 
 
-def is_forgotten(state: MarketState, courier: courier_pb.Courier, now_us: int) -> bool:
+def is_forgotten(state: MarketState, courier: pb.Courier, now_us: int) -> bool:
     """Return whether an hourly courier's shift is so long and inactive that it should be ended automatically.
 
     Location updates and unanswered offers do not count as activity, because a phone left at home produces them too.
     """
     long_us = timestamp_us(courier.online_time) + LONG_SHIFT_US
-    if courier.state == courier_pb.COURIER_STATE_OFFLINE or now_us < long_us:
+    if courier.state == pb.COURIER_STATE_OFFLINE or now_us < long_us:
         return False
 
     # Include free_time, because an accepted job can end with no reported step, for example if the client cancels it.
@@ -76,19 +69,19 @@ def is_forgotten(state: MarketState, courier: courier_pb.Courier, now_us: int) -
     return now_us >= due_us and not may_answer
 
 
-def can_end_now(state: MarketState, courier: courier_pb.Courier, keeper: job_pb.GoodsKeeper.ValueType) -> bool:
+def can_end_now(state: MarketState, courier: pb.Courier, keeper: pb.GoodsKeeper.ValueType) -> bool:
     """Return whether a shift can end immediately: no rider is on board, and any goods have a ``keeper``."""
     jobs = (state.jobs[job_id] for job_id in get_picked_up_job_ids(state, courier))
-    return all(keeper and job.kind == types_pb.JOB_KIND_DELIVERY for job in jobs)
+    return all(keeper and job.kind == pb.JOB_KIND_DELIVERY for job in jobs)
 
 
 def release_work(
     state: MarketState,
-    courier: courier_pb.Courier,
+    courier: pb.Courier,
     reason: str,
-    fault: job_pb.Fault.ValueType,
+    fault: pb.Fault.ValueType,
     drafts: Drafts,
-    why: Reason | None = None,
+    why: pb.Reason | None = None,
 ) -> None:
     """Withdraw the courier's open offer, release jobs that are not yet picked up, and leave the queue zone.
 
@@ -109,11 +102,11 @@ def release_work(
 
 def close_shift(
     state: MarketState,
-    courier: courier_pb.Courier,
+    courier: pb.Courier,
     reason: str,
     at_us: int,
     drafts: Drafts,
-    keeper: job_pb.GoodsKeeper.ValueType = NOBODY_KEEPS,
+    keeper: pb.GoodsKeeper.ValueType = NOBODY_KEEPS,
     tap_us: int = 0,
 ) -> None:
     """End the shift at ``at_us`` if possible, otherwise after the last drop-off. See ``end_shift`` for ``tap_us``."""
@@ -121,12 +114,10 @@ def close_shift(
         draft_keeping(courier.courier_id, get_picked_up_job_ids(state, courier), keeper, drafts)
         end_shift(state, courier.courier_id, reason, last_pay=None, now_us=at_us, drafts=drafts, tap_us=tap_us)
     elif not courier.closing:
-        drafts.add(courier_closing=events_pb.CourierClosing(courier_id=courier.courier_id, reason=reason))
+        drafts.add(courier_closing=pb.CourierClosing(courier_id=courier.courier_id, reason=reason))
 
 
-def end_closing_shift(
-    state: MarketState, courier_id: str, last_pay: types_pb.Postings, now_us: int, drafts: Drafts
-) -> bool:
+def end_closing_shift(state: MarketState, courier_id: str, last_pay: pb.Postings, now_us: int, drafts: Drafts) -> bool:
     """End a closing shift if the job that is ending is the courier's last. Return whether the shift ended.
 
     ``last_pay`` contains that job's postings.
@@ -143,7 +134,7 @@ def end_shift(
     state: MarketState,
     courier_id: str,
     reason: str,
-    last_pay: types_pb.Postings | None,
+    last_pay: pb.Postings | None,
     now_us: int,
     drafts: Drafts,
     tap_us: int = 0,
@@ -177,21 +168,21 @@ def end_shift(
     )
     postings = journal.build_top_up_postings(courier_id, currency, top_up)
     drafts.add(
-        courier_offline=events_pb.CourierOffline(courier_id=courier_id, reason=reason, top_up=top_up, postings=postings)
+        courier_offline=pb.CourierOffline(courier_id=courier_id, reason=reason, top_up=top_up, postings=postings)
     )
 
 
-def _draft_wages(state: MarketState, courier_id: str, reason: str, shift: Shift, drafts: Drafts) -> None:
+def _draft_wages(state: MarketState, courier_id: str, reason: str, shift: pb.Shift, drafts: Drafts) -> None:
     """Draft the end of an hourly shift, including its wages and timesheet row."""
     postings = wages.build_wage_postings(shift, courier_id, state.policy.currency_code)
     event = drafts.add(
-        courier_offline=events_pb.CourierOffline(courier_id=courier_id, reason=reason, shift=shift, postings=postings)
+        courier_offline=pb.CourierOffline(courier_id=courier_id, reason=reason, shift=shift, postings=postings)
     )
     event.courier_offline.shift.shift_id = event.sequence
     event.courier_offline.decision_id = drafts.new_id("shift", event)
 
 
-def _compute_shift_work(courier: courier_pb.Courier, now_us: int) -> floors.Work:
+def _compute_shift_work(courier: pb.Courier, now_us: int) -> floors.Work:
     """Return the shift's work so far as (microseconds, metres) for each pay floor time basis. Metres are always 0.
 
     After the planned end of the shift, only time spent on jobs counts, because the courier receives no more offers.

@@ -6,12 +6,11 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.times import timestamp, timestamp_us
 from dispatcher.market.job_model.stops import to_point
 from dispatcher.market.state.couriers import Clock
-from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1.types_pb2 import Position
+from gig.v1 import pb
 
 
-def save_clock(courier_id: str, clock: Clock) -> snapshot_pb.CourierClock:
-    return snapshot_pb.CourierClock(
+def save_clock(courier_id: str, clock: Clock) -> pb.CourierClock:
+    return pb.CourierClock(
         courier_id=courier_id,
         since=timestamp(clock.counted_until_us),
         shift_us=clock.shift_us,
@@ -24,7 +23,7 @@ def save_clock(courier_id: str, clock: Clock) -> snapshot_pb.CourierClock:
         shift_top_up_minor_units=clock.shift_top_up,
         shift_policy_version=clock.shift_policy,
         period_policy_version=clock.period_policy,
-        counted_position=Position(latitude=clock.position[0], longitude=clock.position[1]),
+        counted_position=pb.Position(latitude=clock.position[0], longitude=clock.position[1]),
         counted_position_time=timestamp(clock.position_us),
         unchecked_us=clock.unchecked_us,
         unchecked_metres=clock.unchecked_metres,
@@ -36,7 +35,7 @@ def save_clock(courier_id: str, clock: Clock) -> snapshot_pb.CourierClock:
     )
 
 
-def restore_clock(record: snapshot_pb.CourierClock) -> Clock:
+def restore_clock(record: pb.CourierClock) -> Clock:
     return Clock(
         counted_until_us=timestamp_us(record.since),
         shift_us=list(record.shift_us),

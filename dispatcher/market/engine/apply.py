@@ -26,9 +26,9 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.requests import LoggedRequest
 from dispatcher.market.surge import apply as surge
 from dispatcher.market.travel.roads import use_logged_legs
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
-Event = events_pb.Event
+Event = pb.Event
 
 # How long a courier can still report work on a job after it was requeued or reassigned.
 INTERRUPTED_JOB_RETENTION_US = 30 * DAY_US

@@ -30,8 +30,7 @@ from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.quarantine import QuarantinedItems
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.pricing import floors
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 
 @decides(commands.CheckDue)
@@ -81,13 +80,13 @@ def decide_due(state: MarketState, positions: PositionDelta, quarantined: Quaran
         release_ratings(state, rated_job_ids, drafts)
 
 
-def _close_offers(state: MarketState, kind: Due, subject_id: str) -> list[events_pb.OfferAnswered]:
+def _close_offers(state: MarketState, kind: Due, subject_id: str) -> list[pb.OfferAnswered]:
     """Return the events that close any offers affected by a deadline.
 
     Offers are withdrawn when their job expires, because waiting for an answer would reveal the offer to the client.
     """
     if kind is Due.OFFER:
-        return [build_answer(state.offers.open[subject_id], courier_pb.OFFER_OUTCOME_TIMED_OUT, "no answer in time")]
+        return [build_answer(state.offers.open[subject_id], pb.OFFER_OUTCOME_TIMED_OUT, "no answer in time")]
     if kind is Due.WAIT:
         offers = get_open_offers(state, state.jobs[subject_id].offer_id)
         return [build_withdrawal(offer, "the job has expired") for offer in offers]
@@ -95,14 +94,14 @@ def _close_offers(state: MarketState, kind: Due, subject_id: str) -> list[events
 
 
 def _queue_job(state: MarketState, job_id: str, _now_us: int, drafts: Drafts) -> None:
-    end_reservation_or_offer(state, state.jobs[job_id], events_pb.RESERVATION_END_CHANGED, "the job begins now", drafts)
-    drafts.add(job_queued=events_pb.JobQueued(job_id=job_id))
+    end_reservation_or_offer(state, state.jobs[job_id], pb.RESERVATION_END_CHANGED, "the job begins now", drafts)
+    drafts.add(job_queued=pb.JobQueued(job_id=job_id))
 
 
 def _expire_job(state: MarketState, job_id: str, _now_us: int, drafts: Drafts) -> None:
     was_placed = state.jobs[job_id].state != lifecycle.QUOTED
     reason = "no courier was found in time" if was_placed else "the quote was not used in time"
-    drafts.add(job_expired=events_pb.JobExpired(job_id=job_id, reason=reason))
+    drafts.add(job_expired=pb.JobExpired(job_id=job_id, reason=reason))
 
 
 def end_period(state: MarketState, courier_id: str, now_us: int, drafts: Drafts) -> None:
@@ -113,7 +112,7 @@ def end_period(state: MarketState, courier_id: str, now_us: int, drafts: Drafts)
     currency = state.policy.currency_code
     top_up = floors.build_top_up_line(state.period_floors(courier_id), work, clock.earned, currency)
 
-    settled = events_pb.PeriodSettled(
+    settled = pb.PeriodSettled(
         courier_id=courier_id,
         start_time=timestamp(clock.period_start_us),
         end_time=timestamp(now_us),
@@ -150,7 +149,7 @@ _DECIDERS: dict[Due, Callable[[MarketState, str, int, Drafts], None]] = require_
 )
 
 
-def find_causing_deadline(event: events_pb.Event) -> tuple[frozenset[Due], str] | None:
+def find_causing_deadline(event: pb.Event) -> tuple[frozenset[Due], str] | None:
     """Return the possible kinds and the subject ID of the deadline behind a ``decide_due`` event, or None."""
     match event.WhichOneof("body"):
         case "offer_answered":

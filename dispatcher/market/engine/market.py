@@ -42,17 +42,11 @@ from dispatcher.market.travel.driven_distance import mark_legs
 from dispatcher.market.travel.roads import check_roads
 from geo.travel.roads.model import Roads, RouteQuery
 from geo.zones.geojson import zones_from_geojson
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.problem import Problem
 from matching.solve.assignment import Assignment
 
-Event = events_pb.Event
+Event = pb.Event
 
 _FEATURES = (
     "changes",
@@ -73,10 +67,10 @@ for _feature in _FEATURES:
         import_module(f"dispatcher.market.{_feature}.{_module.name}")
 
 _PREPARERS: dict[Kind, Callable[[MarketState, Any, Context], None]] = {
-    courier_pb.ReportProgressRequest: resumption.prepare_report,
-    transparency_pb.INTERVENTION_KIND_COMPLETE_JOB: steps.prepare_completion,
-    transparency_pb.INTERVENTION_KIND_RECORD_STEP: steps.prepare_completion,
-    transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT: late_reports.prepare_acceptance,
+    pb.ReportProgressRequest: resumption.prepare_report,
+    pb.INTERVENTION_KIND_COMPLETE_JOB: steps.prepare_completion,
+    pb.INTERVENTION_KIND_RECORD_STEP: steps.prepare_completion,
+    pb.INTERVENTION_KIND_ACCEPT_REPORT: late_reports.prepare_acceptance,
 }
 
 
@@ -91,7 +85,7 @@ class Market:
         self.state = state if state is not None else MarketState()
 
     @classmethod
-    def restore(cls, saved: snapshot_pb.MarketSnapshot) -> Market:
+    def restore(cls, saved: pb.MarketSnapshot) -> Market:
         """Restore a market from a snapshot."""
         return cls(snapshot.restore(saved))
 
@@ -118,7 +112,7 @@ class Market:
         return kind in RULES
 
     def decide_opening(
-        self, market_id: str, policy: policy_pb.Policy, now_us: int, zones_geojson: str = "", *, secret: bytes
+        self, market_id: str, policy: pb.Policy, now_us: int, zones_geojson: str = "", *, secret: bytes
     ) -> list[Event]:
         """Return the events that open a new market.
 
@@ -131,13 +125,13 @@ class Market:
         """
         nudges.check_advice_ticks(self.state, policy)
 
-        request = oversight_pb.SetPolicyRequest(policy=policy, operator_id="opening")
+        request = pb.SetPolicyRequest(policy=policy, operator_id="opening")
         context = Context(self.state, now_us, Command(request))
-        context.add(market_opened=events_pb.MarketOpened(market_id=market_id, secret=secret))
+        context.add(market_opened=pb.MarketOpened(market_id=market_id, secret=secret))
         policy_and_zones.set_policy(self.state, request, context)
 
         if zones_geojson:
-            zones = oversight_pb.SetZonesRequest(geojson=zones_geojson, operator_id="opening")
+            zones = pb.SetZonesRequest(geojson=zones_geojson, operator_id="opening")
             policy_and_zones.set_zones(self.state, zones, context)
 
         if any(tariff.zone_prices for tariff in (*policy.fares, *policy.pays)):
@@ -166,7 +160,7 @@ class Market:
         drafts = Drafts(self.state, now_us)
         outage = duration(max(now_us - self.state.time_us, 0))
         secret = b"" if self.state.secret else secret
-        body = events_pb.MarketResumed(
+        body = pb.MarketResumed(
             away=outage, secret=secret, roads_digest=self.state.roads.digest, lost_events=lost_events, restored=restored
         )
         rules = read_zone_rules(self.state.policy.time_zone)
@@ -291,11 +285,11 @@ class Market:
     def find_late_refusal(self, command: Command) -> Exception | None:
         """Return the error to report if an applied answer resulted in the offer being withdrawn, otherwise None."""
         request = command.request
-        if not isinstance(request, courier_pb.AnswerOfferRequest):
+        if not isinstance(request, pb.AnswerOfferRequest):
             return None
 
         closed = self.state.offers.closed.get(request.answer.offer_id)
-        if closed is None or closed.outcome != courier_pb.OFFER_OUTCOME_WITHDRAWN:
+        if closed is None or closed.outcome != pb.OFFER_OUTCOME_WITHDRAWN:
             return None
 
         return couriers.build_closed_offer_error(self.state, request.answer.offer_id, request.courier_id)
@@ -387,14 +381,14 @@ class Market:
         *,
         for_client: bool = False,
         language: Language = ENGLISH,
-    ) -> transparency_pb.ExplainWaitResponse:
+    ) -> pb.ExplainWaitResponse:
         """Return how many couriers each eligibility filter excludes for a waiting job."""
         return waits.explain_wait(self.state, job_id, positions, now_us, quarantined, language, for_client=for_client)
 
     def estimate_availability(
         self,
-        pickup: types_pb.Position,
-        kind: types_pb.JobKind.ValueType,
+        pickup: pb.Position,
+        kind: pb.JobKind.ValueType,
         positions: PositionDelta,
         now_us: int,
         quarantined: QuarantinedItems = NO_QUARANTINE,
@@ -402,7 +396,7 @@ class Market:
         """Estimate how many couriers are near a pickup and how long a new job would wait."""
         return availability.estimate_availability(self.state, pickup, kind, positions, now_us, quarantined)
 
-    def surge_percent(self, pickup: types_pb.Position, kind: types_pb.JobKind.ValueType, now_us: int) -> int:
+    def surge_percent(self, pickup: pb.Position, kind: pb.JobKind.ValueType, now_us: int) -> int:
         """Return the surge percentage for a new job at a pickup. Raise InvalidField if the pickup is not served."""
         availability.check_pickup(self.state, pickup, kind)
         return multipliers.surge_at(self.state, kind, pickup.latitude, pickup.longitude, now_us).percent
@@ -419,14 +413,14 @@ class Market:
         """Return the deadlines that are due, earliest first, including any whose validity cannot be checked."""
         return self.state.due_by(now_us, lenient=True)
 
-    def courier_view(self, courier_id: str) -> courier_pb.Courier:
+    def courier_view(self, courier_id: str) -> pb.Courier:
         """Return a copy of a courier's record, including their position, shift times and queue position.
 
         The position and destination are omitted for offline couriers.
         """
         view = copy_message(self.state.courier(courier_id))
         number = self.state.courier_index[courier_id]
-        if view.state == courier_pb.COURIER_STATE_OFFLINE:
+        if view.state == pb.COURIER_STATE_OFFLINE:
             view.ClearField("destination")
         else:
             view.position.CopyFrom(self.state.columns.last_position(number))
@@ -440,7 +434,7 @@ class Market:
 
         return view
 
-    def snapshot(self) -> snapshot_pb.MarketSnapshot:
+    def snapshot(self) -> pb.MarketSnapshot:
         """Return the entire state as a snapshot message."""
         return snapshot.save(self.state)
 

@@ -31,15 +31,14 @@ from dispatcher.market.state.quarantine import NO_QUARANTINE, OnFailure, Quarant
 from dispatcher.market.surge import multipliers
 from geo.positions.presence import Presence
 from geo.units import Ints, from_e7_array
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from matching.solve.assignment import Assignment
 from matching.solve.planning.bookings import PLAN_INTERVAL_S
 
 # Interval between checks of every courier's position and last contact, in seconds of market time.
 CHECK_INTERVAL_S = 5
 
-WITH_JOB = courier_pb.COURIER_STATE_WITH_JOB
+WITH_JOB = pb.COURIER_STATE_WITH_JOB
 
 
 class PositionSource(Protocol):
@@ -111,7 +110,7 @@ class Chore(IntEnum):
 
 
 # Makes one decision, about a single courier or the whole market, and returns its events.
-Decision = Callable[[], list[events_pb.Event]]
+Decision = Callable[[], list[pb.Event]]
 
 
 class Scheduler:
@@ -147,7 +146,7 @@ class Scheduler:
 
     # --- Chores
 
-    def step(self, positions: PositionSource, now_us: int) -> Iterator[list[events_pb.Event]]:
+    def step(self, positions: PositionSource, now_us: int) -> Iterator[list[pb.Event]]:
         """Run all due chores, yielding each decision's events. Apply them before advancing the iterator.
 
         Decisions that the market rejects because of a concurrent change are skipped.
@@ -357,7 +356,7 @@ class Scheduler:
 
     def settle_round(
         self, round_: Round, assignment: Assignment, now_us: int, on_failure: OnFailure | None = None
-    ) -> list[events_pb.Event]:
+    ) -> list[pb.Event]:
         """Return the events that record a solved round and make its offers.
 
         A round with no eligible pairs produces no events if it repeats the previous one, since a job that nobody can
@@ -440,18 +439,18 @@ class Scheduler:
             for courier_id, heard_us in self._find_silent_couriers(numbers, before_us, positions, now_us):
                 yield partial(self._lose_contact, courier_id, heard_us, now_us)
 
-    def _regain_or_end(self, courier_id: str, heard_us: int, now_us: int) -> list[events_pb.Event]:
+    def _regain_or_end(self, courier_id: str, heard_us: int, now_us: int) -> list[pb.Event]:
         if heard_us > timestamp_us(self._market.state.couriers[courier_id].silent_since):
-            return self._market.decide(Command(events_pb.ContactRegained(courier_id=courier_id)), now_us)
+            return self._market.decide(Command(pb.ContactRegained(courier_id=courier_id)), now_us)
         return self._market.decide(Command(commands.EndLostJobs(courier_id=courier_id)), now_us)
 
-    def _lose_contact(self, courier_id: str, heard_us: int, now_us: int) -> list[events_pb.Event]:
+    def _lose_contact(self, courier_id: str, heard_us: int, now_us: int) -> list[pb.Event]:
         courier = self._market.state.couriers[courier_id]
         is_on_break = courier.HasField("break_start_time") and not courier.closing
         if courier.state != WITH_JOB or courier.HasField("silent_since") or is_on_break:
             return []
 
-        request = events_pb.ContactLost(courier_id=courier_id, last_heard_time=timestamp(heard_us))
+        request = pb.ContactLost(courier_id=courier_id, last_heard_time=timestamp(heard_us))
         return self._market.decide(Command(request), now_us)
 
     def _iter_silence_decisions(self, positions: PositionSource, now_us: int) -> Iterator[Decision]:
@@ -461,7 +460,7 @@ class Scheduler:
         for courier_id, _ in self._find_silent_couriers(numbers, before_us, positions, now_us):
             yield partial(self._end_shift, courier_id, now_us)
 
-    def _end_shift(self, courier_id: str, now_us: int) -> list[events_pb.Event]:
+    def _end_shift(self, courier_id: str, now_us: int) -> list[pb.Event]:
         if self._market.state.couriers[courier_id].closing or self._market.state.is_hourly(courier_id):
             return []
         return self._market.decide(Command(commands.EndSilentShift(courier_id=courier_id)), now_us)
@@ -493,24 +492,22 @@ class Scheduler:
         numbers = np.array([self._market.state.courier_index[courier_id] for courier_id in courier_ids], np.int64)
         return list(zip(courier_ids, positions.last_heard_us(numbers, now_us).tolist(), strict=True))
 
-    def _check_due(
-        self, positions: PositionSource, now_us: int, quarantined: QuarantinedItems
-    ) -> list[events_pb.Event]:
+    def _check_due(self, positions: PositionSource, now_us: int, quarantined: QuarantinedItems) -> list[pb.Event]:
         if any(kind is Due.RESERVATION for _, kind, _ in self._market.due_by(now_us)):
             delta, quarantined = self._gather_inputs(positions, now_us, quarantined)
             return self._market.check_due(delta, now_us, quarantined)
 
         return self._market.decide(Command(commands.CheckDue(skip=quarantined.deadlines)), now_us)
 
-    def _tick_surge(self, positions: PositionSource, now_us: int) -> list[events_pb.Event]:
+    def _tick_surge(self, positions: PositionSource, now_us: int) -> list[pb.Event]:
         delta, quarantined = self._gather_inputs(positions, now_us, NO_QUARANTINE)
         return self._market.tick_surge(delta, now_us, quarantined)
 
-    def _close_advice(self, positions: PositionSource, now_us: int) -> list[events_pb.Event]:
+    def _close_advice(self, positions: PositionSource, now_us: int) -> list[pb.Event]:
         delta, _ = self._gather_inputs(positions, now_us, NO_QUARANTINE)
         return self._market.close_advice(delta, now_us)
 
-    def _observe_queues(self, positions: PositionSource, now_us: int) -> list[events_pb.Event]:
+    def _observe_queues(self, positions: PositionSource, now_us: int) -> list[pb.Event]:
         """Update the zone queues from couriers' current positions."""
         state = self._market.state
         numbers = state.columns.available_numbers()

@@ -20,15 +20,14 @@ from dispatcher.market.state.jobs import find_awaited_stops
 from dispatcher.market.state.market import FEATURES, MarketState
 from dispatcher.market.travel import plans
 from geo.zones.geojson import zones_from_log
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import pb
 
 # --- Save
 
 
-def save(state: MarketState) -> snapshot_pb.MarketSnapshot:
+def save(state: MarketState) -> pb.MarketSnapshot:
     """Convert the state to a snapshot message."""
-    saved = snapshot_pb.MarketSnapshot(
+    saved = pb.MarketSnapshot(
         sequence=state.sequence,
         time=timestamp(state.time_us),
         market_id=state.market_id,
@@ -48,7 +47,7 @@ def save(state: MarketState) -> snapshot_pb.MarketSnapshot:
     return saved
 
 
-def _save_jobs(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None:
+def _save_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
     saved.jobs.extend(state.jobs.values())
     saved.last_job_number = state.last_job_number
     saved.queued_job_ids.extend(state.queue)
@@ -56,7 +55,7 @@ def _save_jobs(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None:
         saved.ended.add(job_id=job_id, time=timestamp(at_us))
 
 
-def _save_couriers(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None:
+def _save_couriers(state: MarketState, saved: pb.MarketSnapshot) -> None:
     columns = state.columns
     for courier_id, courier in state.couriers.items():
         number = state.courier_index[courier_id]
@@ -64,7 +63,7 @@ def _save_couriers(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> Non
         saved.clocks.append(couriers.save_clock(courier_id, state.clocks[courier_id]))
 
         row = saved.courier_columns.add(courier_number=number)
-        if courier.state == courier_pb.COURIER_STATE_OFFLINE and not courier.job_ids:
+        if courier.state == pb.COURIER_STATE_OFFLINE and not courier.job_ids:
             # Snapshots must not retain positions for longer than the log does, and finished work does not need them.
             saved.couriers[-1].ClearField("destination")
             saved.clocks[-1].ClearField("counted_position")
@@ -80,7 +79,7 @@ def _save_couriers(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> Non
 # --- Restore
 
 
-def restore(saved: snapshot_pb.MarketSnapshot) -> MarketState:
+def restore(saved: pb.MarketSnapshot) -> MarketState:
     """Rebuild the state from a snapshot. Records are copied, because sharing one would keep all of ``saved`` alive."""
     features: dict[str, Any] = {name: feature.restore(saved) for name, feature in FEATURES.items()}
     state = MarketState(
@@ -105,7 +104,7 @@ def restore(saved: snapshot_pb.MarketSnapshot) -> MarketState:
     return state
 
 
-def _restore_jobs(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None:
+def _restore_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
     state.jobs = {job.job_id: job for job in copy_messages(saved.jobs)}
     state.last_job_number = saved.last_job_number
     for job_id, job in state.jobs.items():
@@ -119,7 +118,7 @@ def _restore_jobs(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None
     state.ended.extend((timestamp_us(row.time), row.job_id) for row in saved.ended)
 
 
-def _restore_couriers(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None:
+def _restore_couriers(state: MarketState, saved: pb.MarketSnapshot) -> None:
     columns = state.columns
     for courier, row in zip(copy_messages(saved.couriers), saved.courier_columns, strict=True):
         number = row.courier_number
@@ -153,7 +152,7 @@ def _restore_couriers(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> 
         reservations.hold(state, job)
 
 
-def _restore_due(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None:
+def _restore_due(state: MarketState, saved: pb.MarketSnapshot) -> None:
     """Recompute the deadlines from the rest of the state."""
     for person_id in state.standing.findings:
         state.due.push(state.time_us, Due.STANDING, person_id)

@@ -19,9 +19,7 @@ from dispatcher.market.surge.nudges import DEFAULT_ADVICE_VALID_US, WITHOUT_JOB,
 from dispatcher.market.travel.speeds import get_paces, get_travel_model
 from geo.positions.cells import AREA_RESOLUTION, area_cell, cell_at, cell_centre, cell_name, cells_at
 from geo.units import Ints, from_e7, from_e7_array
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # The longest trip that a courier will be advised to make.
 MAX_TRAVEL_S = 20 * 60
@@ -76,18 +74,18 @@ def advise(state: MarketState, request: commands.RequestAdvice, context: Context
 
     cell = cells[best]
     travel_us = round_us(float(travel_s[best]) * SECOND)
-    nudge = courier_pb.Nudge(
+    nudge = pb.Nudge(
         courier_id=courier_id,
         kind=STAY if stays[best] else MOVE,
         cell=cell_name(cell),
-        centre=types_pb.Position(latitude=centres[best, 0], longitude=centres[best, 1]),
+        centre=pb.Position(latitude=centres[best, 0], longitude=centres[best, 1]),
         travel_duration=duration(travel_us),
         expire_time=timestamp(now_us + travel_us + DEFAULT_ADVICE_VALID_US),
         policy_version=state.policy.version,
         jobs_per_hour=round(job_rates[cell], 1),
         fewer_couriers_than=(courier_counts[cell] // COURIER_STEP + 1) * COURIER_STEP,
     )
-    event = context.add(nudge_sent=events_pb.NudgeSent(nudge=nudge))
+    event = context.add(nudge_sent=pb.NudgeSent(nudge=nudge))
     event.nudge_sent.nudge.nudge_id = context.new_id("nudge", event)
     return courier_id
 
@@ -142,5 +140,5 @@ def close(state: MarketState, position_delta: PositionDelta, now_us: int, drafts
 
         outcome = find_nudge_outcome(state, nudge, cell, now_us)
         if outcome is not None:
-            closed = events_pb.NudgeClosed(nudge_id=nudge.nudge_id, courier_id=courier_id, outcome=outcome)
+            closed = pb.NudgeClosed(nudge_id=nudge.nudge_id, courier_id=courier_id, outcome=outcome)
             drafts.add(nudge_closed=closed)

@@ -12,7 +12,7 @@ from dispatcher.market.state.demand import ELSEWHERE, WEEK_HOURS, Place
 from dispatcher.market.state.market import MarketState
 from geo.positions.cells import cell_centre
 from geo.units import Floats
-from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pb
 
 # The service level to use if the request does not specify one.
 DEFAULT_LEVEL_PERCENT = 90
@@ -22,29 +22,27 @@ FIRST_JOB_US = 20 * 60 * SECOND
 MAX_AREAS = 50
 
 
-def forecast_week(
-    state: MarketState, request: oversight_pb.GetForecastRequest, now_us: int
-) -> oversight_pb.GetForecastResponse:
+def forecast_week(state: MarketState, request: pb.GetForecastRequest, now_us: int) -> pb.GetForecastResponse:
     """Return the forecast, or only its ``ready_time`` if there is less than a week of history.
 
     Raises:
         NotFound: The requested area is not a district and has had no jobs.
     """
     if state.learned.demand.first_us is None:
-        return oversight_pb.GetForecastResponse()
+        return pb.GetForecastResponse()
 
     ready_us = state.learned.demand.first_us + WEEK_HOURS * HOUR_US
     if now_us < ready_us:
-        return oversight_pb.GetForecastResponse(ready_time=timestamp(ready_us))
+        return pb.GetForecastResponse(ready_time=timestamp(ready_us))
 
     prediction = forecast(state.learned.demand, now_us, state.time_zone)
     percent = request.service_level_percent or DEFAULT_LEVEL_PERCENT
     wait_us = duration_us(request.max_wait) if request.HasField("max_wait") else DEFAULT_MAX_WAIT_US
     job_us = (state.learned.demand.engaged_us + FIRST_JOB_US) // (state.learned.demand.timed_jobs + 1)
 
-    def build_area(name: str, jobs: Floats) -> oversight_pb.AreaForecast:
+    def build_area(name: str, jobs: Floats) -> pb.AreaForecast:
         couriers = count_needed_couriers(jobs, job_us, percent / 100, wait_us)
-        return oversight_pb.AreaForecast(area=name, jobs=jobs.round(3).tolist(), couriers=couriers.tolist())
+        return pb.AreaForecast(area=name, jobs=jobs.round(3).tolist(), couriers=couriers.tolist())
 
     # Group the row indexes of ``by_place`` by area, busiest place first.
     rows: defaultdict[str, list[int]] = defaultdict(list)
@@ -63,7 +61,7 @@ def forecast_week(
     else:
         area_names = sorted(rows, key=lambda name: -totals[rows[name]].sum())[:MAX_AREAS]
 
-    response = oversight_pb.GetForecastResponse(
+    response = pb.GetForecastResponse(
         start_times=[timestamp(start_us) for start_us in prediction.start_us.tolist()],
         market=build_area("", prediction.total),
         service_level_percent=percent,

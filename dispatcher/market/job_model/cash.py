@@ -14,18 +14,15 @@ from dispatcher.market.job_model.schedule import enumerate_route
 from dispatcher.market.job_model.stops import LAST, get_dropoff, get_stop, is_returning
 from dispatcher.policy.defaults import max_cash_minor_units
 from dispatcher.pricing.tariffs import saturate
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 
-def takes_cash(job: job_pb.Job) -> bool:
+def takes_cash(job: pb.Job) -> bool:
     """Return whether the courier collects cash at any of a job's stops."""
     return job.pays_cash or any(stop.collect_minor_units for stop in job.stops[:])
 
 
-def check_cash(policy: policy_pb.Policy, job: job_pb.Job) -> None:
+def check_cash(policy: pb.Policy, job: pb.Job) -> None:
     """Raise InvalidField if the job involves cash that the policy does not allow, or exceeds the cash limit."""
     max_cash = max_cash_minor_units(policy)
     if job.pays_cash and not max_cash:
@@ -33,7 +30,7 @@ def check_cash(policy: policy_pb.Policy, job: job_pb.Job) -> None:
 
     total = 0
     for rank, stop in enumerate_route(job):
-        if stop.state != job_pb.STOP_STATE_FAILED:
+        if stop.state != pb.STOP_STATE_FAILED:
             total += stop.collect_minor_units
         if total > max_cash:
             limit = money.format_money(max_cash, policy.currency_code)
@@ -41,7 +38,7 @@ def check_cash(policy: policy_pb.Policy, job: job_pb.Job) -> None:
             raise InvalidField(get_spec_path(rank, "collect_minor_units"), text, "CASH_TOO_HIGH")
 
 
-def compute_fare_due(job: job_pb.Job) -> int:
+def compute_fare_due(job: pb.Job) -> int:
     """Return the unpaid part of a cash fare and its expenses, which the courier collects at the last stop."""
     if not job.pays_cash or is_returning(job) or job.stops[LAST] != get_dropoff(job):
         return 0  # a cash fare can only be collected at the ordered drop-off
@@ -49,28 +46,28 @@ def compute_fare_due(job: job_pb.Job) -> int:
     return saturate(max(compute_unpaid(job, job.fare.total.minor_units), 0))
 
 
-def compute_unpaid(job: job_pb.Job, fare: int) -> int:
+def compute_unpaid(job: pb.Job, fare: int) -> int:
     """Return ``fare`` plus the job's expenses, minus the cash paid towards them. Negative if overpaid."""
     expenses = sum(expense.minor_units for expense in job.expenses if not expense.after_end)
     paid = sum(stop.cash_taken.fare_minor_units - stop.cash_taken.tip_minor_units for stop in job.stops)
     return fare + expenses - paid
 
 
-def compute_fare_paid(job: job_pb.Job) -> int:
+def compute_fare_paid(job: pb.Job) -> int:
     """Return how much of a job's fare has been paid in cash. Cash goes towards the expenses first."""
     return min(max(-compute_unpaid(job, 0), 0), job.fare.total.minor_units)
 
 
-def _compute_goods_due(job: job_pb.Job, stop: job_pb.JobStop) -> int:
+def _compute_goods_due(job: pb.Job, stop: pb.JobStop) -> int:
     """Return the cash on delivery still owed at a stop, across all attempts. Negative if overpaid."""
     first_id = stop.first_attempt_id or stop.stop_id
     payments = (attempt.cash_taken for attempt in job.stops if first_id in (attempt.stop_id, attempt.first_attempt_id))
     return stop.collect_minor_units - sum(cash.minor_units - cash.fare_minor_units for cash in payments)
 
 
-def compute_due_at(job: job_pb.Job, stop: job_pb.JobStop) -> int:
+def compute_due_at(job: pb.Job, stop: pb.JobStop) -> int:
     """Return the cash due at a stop, or for a served stop, the amount that was due at the time."""
-    if stop.state == job_pb.STOP_STATE_SERVED and stop.HasField("cash_taken"):
+    if stop.state == pb.STOP_STATE_SERVED and stop.HasField("cash_taken"):
         return stop.cash_taken.due_minor_units
 
     due = max(_compute_goods_due(job, stop), 0)
@@ -79,31 +76,31 @@ def compute_due_at(job: job_pb.Job, stop: job_pb.JobStop) -> int:
     return saturate(due)
 
 
-def list_cash_due(job: job_pb.Job) -> list[job_pb.CashDue]:
+def list_cash_due(job: pb.Job) -> list[pb.CashDue]:
     """Return the cash to collect at each stop. A cash fare and any expenses so far are due at the drop-off.
 
     Nothing is due at a failed stop or a return stop.
     """
-    due: list[job_pb.CashDue] = []
+    due: list[pb.CashDue] = []
     if not takes_cash(job):
         return due
 
     for rank, stop in enumerate_route(job):
-        is_passed = rank != LAST and stop.state == job_pb.STOP_STATE_SERVED
+        is_passed = rank != LAST and stop.state == pb.STOP_STATE_SERVED
         amount = stop.collect_minor_units if is_passed else compute_due_at(job, stop)
-        if amount and stop.state != job_pb.STOP_STATE_FAILED:
-            cash = types_pb.Money(minor_units=amount, currency_code=job.fare.total.currency_code)
-            due.append(job_pb.CashDue(purpose=stop.purpose, stop_id=stop.stop_id, amount=cash))
+        if amount and stop.state != pb.STOP_STATE_FAILED:
+            cash = pb.Money(minor_units=amount, currency_code=job.fare.total.currency_code)
+            due.append(pb.CashDue(purpose=stop.purpose, stop_id=stop.stop_id, amount=cash))
 
     return due
 
 
-def differs_from_due(cash: job_pb.CashTaken) -> bool:
+def differs_from_due(cash: pb.CashTaken) -> bool:
     """Return whether the cash collected, excluding any tip, differs from the amount due."""
     return cash.minor_units - cash.tip_minor_units != cash.due_minor_units
 
 
-def take_cash(job: job_pb.Job, report: events_pb.StopReport, booked: int = 0) -> types_pb.Postings:
+def take_cash(job: pb.Job, report: pb.StopReport, booked: int = 0) -> pb.Postings:
     """Record reported cash on the job's stop. Cash goes towards the goods first, then towards a cash fare.
 
     Args:
@@ -131,7 +128,7 @@ def take_cash(job: job_pb.Job, report: events_pb.StopReport, booked: int = 0) ->
     if report.courier_id == job.courier_id:
         taken.reason = report.cash.reason
 
-    postings = types_pb.Postings(currency_code=job.fare.total.currency_code)
+    postings = pb.Postings(currency_code=job.fare.total.currency_code)
     for line, account, part in ((CASH_ON_DELIVERY, CLIENT_CASH, amount - fare), (CASH_FARE, CLIENT, fare)):
         if part:
             postings.transfers.add(account=COURIER_CASH, holder_id=report.courier_id, minor_units=-part, line=line)

@@ -10,23 +10,19 @@ from dispatcher.core.exhaustive import get_enum_numbers, require_exhaustive
 from dispatcher.core.messages import copy_message, value_name
 from dispatcher.market.job_model.stops import get_route
 from dispatcher.pricing.prices import sum_detour
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.types_pb2 import Reason
+from gig.v1 import pb
 
-QUOTED = job_pb.JOB_STATE_QUOTED
-SCHEDULED = job_pb.JOB_STATE_SCHEDULED
-QUEUED = job_pb.JOB_STATE_QUEUED
-OFFERED = job_pb.JOB_STATE_OFFERED
-ASSIGNED = job_pb.JOB_STATE_ASSIGNED
-AT_PICKUP = job_pb.JOB_STATE_AT_PICKUP
-PICKED_UP = job_pb.JOB_STATE_PICKED_UP
-COMPLETED = job_pb.JOB_STATE_COMPLETED
-CANCELLED = job_pb.JOB_STATE_CANCELLED
-EXPIRED = job_pb.JOB_STATE_EXPIRED
-FAILED = job_pb.JOB_STATE_FAILED
+QUOTED = pb.JOB_STATE_QUOTED
+SCHEDULED = pb.JOB_STATE_SCHEDULED
+QUEUED = pb.JOB_STATE_QUEUED
+OFFERED = pb.JOB_STATE_OFFERED
+ASSIGNED = pb.JOB_STATE_ASSIGNED
+AT_PICKUP = pb.JOB_STATE_AT_PICKUP
+PICKED_UP = pb.JOB_STATE_PICKED_UP
+COMPLETED = pb.JOB_STATE_COMPLETED
+CANCELLED = pb.JOB_STATE_CANCELLED
+EXPIRED = pb.JOB_STATE_EXPIRED
+FAILED = pb.JOB_STATE_FAILED
 
 TERMINAL = frozenset({COMPLETED, CANCELLED, EXPIRED, FAILED})
 # States in which the job is waiting for a courier to accept it.
@@ -39,9 +35,9 @@ HELD = frozenset({ASSIGNED, AT_PICKUP, PICKED_UP})
 TAKEN = HELD | {COMPLETED}
 
 # The reason for releasing a job that no longer fits after a failed stop or an early pickup.
-NO_CAPACITY = Reason(code=types_pb.REASON_CODE_NO_ROOM)
+NO_CAPACITY = pb.Reason(code=pb.REASON_CODE_NO_ROOM)
 # The reason for releasing or failing a job after losing contact with its courier.
-SILENT = Reason(code=types_pb.REASON_CODE_SILENT)
+SILENT = pb.Reason(code=pb.REASON_CODE_SILENT)
 
 
 class Step(Enum):
@@ -74,20 +70,20 @@ class Step(Enum):
     STOP = "end it"
 
 
-CLIENT = job_pb.ACTOR_CLIENT
-COURIER = job_pb.ACTOR_COURIER
-RULE = job_pb.ACTOR_RULE
-OPERATOR = job_pb.ACTOR_OPERATOR
+CLIENT = pb.ACTOR_CLIENT
+COURIER = pb.ACTOR_COURIER
+RULE = pb.ACTOR_RULE
+OPERATOR = pb.ACTOR_OPERATOR
 
 
 @dataclass(frozen=True, slots=True)
 class Transition:
     """A row in the transition table: ``actor`` can take ``step`` to move a job from ``state`` to ``next``."""
 
-    state: job_pb.JobState.ValueType
+    state: pb.JobState.ValueType
     step: Step
-    actor: job_pb.Actor.ValueType
-    next: job_pb.JobState.ValueType
+    actor: pb.Actor.ValueType
+    next: pb.JobState.ValueType
 
 
 TRANSITIONS = (
@@ -146,28 +142,28 @@ _REPEATED = {(AT_PICKUP, Step.ARRIVE): "you have already reported the arrival. R
 }
 
 # Reports that determine how a job continues after a failed stop. They change the job's stops but not its state.
-FOLLOW_UP_STEPS = (courier_pb.PROGRESS_STEP_TRY_AGAIN, courier_pb.PROGRESS_STEP_RETURN)
+FOLLOW_UP_STEPS = (pb.PROGRESS_STEP_TRY_AGAIN, pb.PROGRESS_STEP_RETURN)
 # Maps progress reports to steps. FAILED is omitted because it releases the job before pickup but fails it afterwards.
 PROGRESS_STEPS = require_exhaustive(
     {
-        courier_pb.PROGRESS_STEP_ARRIVED: Step.ARRIVE,
-        courier_pb.PROGRESS_STEP_PICKED_UP: Step.PICK_UP,
-        courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF: Step.REACH_DROPOFF,
-        courier_pb.PROGRESS_STEP_COMPLETED: Step.COMPLETE,
-        courier_pb.PROGRESS_STEP_NO_SHOW: Step.NO_SHOW,
+        pb.PROGRESS_STEP_ARRIVED: Step.ARRIVE,
+        pb.PROGRESS_STEP_PICKED_UP: Step.PICK_UP,
+        pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF: Step.REACH_DROPOFF,
+        pb.PROGRESS_STEP_COMPLETED: Step.COMPLETE,
+        pb.PROGRESS_STEP_NO_SHOW: Step.NO_SHOW,
     },
-    get_enum_numbers(courier_pb.ProgressStep),
+    get_enum_numbers(pb.ProgressStep),
     "steps of a job by what a courier reports",
-    without={courier_pb.PROGRESS_STEP_FAILED, *FOLLOW_UP_STEPS},
+    without={pb.PROGRESS_STEP_FAILED, *FOLLOW_UP_STEPS},
 )
 
 
-def state_name(state: job_pb.JobState.ValueType) -> str:
+def state_name(state: pb.JobState.ValueType) -> str:
     """Return a state's lowercase name, such as "picked_up"."""
-    return value_name(job_pb.JobState, state)
+    return value_name(pb.JobState, state)
 
 
-def next_state(job: job_pb.Job, step: Step) -> job_pb.JobState.ValueType:
+def next_state(job: pb.Job, step: Step) -> pb.JobState.ValueType:
     """Return the job's state after ``step``. Raise WrongState if the transition is not allowed."""
     state = _NEXT_STATES.get((job.state, step))
     if state is None:
@@ -184,14 +180,14 @@ def next_state(job: job_pb.Job, step: Step) -> job_pb.JobState.ValueType:
     return state
 
 
-def get_state_without_offer(job: job_pb.Job) -> job_pb.JobState.ValueType:
+def get_state_without_offer(job: pb.Job) -> pb.JobState.ValueType:
     """Return a job's state, ignoring any open offer. An offered job that was never queued counts as scheduled."""
     if job.state != OFFERED:
         return job.state
     return QUEUED if job.queue_time.seconds else SCHEDULED
 
 
-def without_offer(job: job_pb.Job) -> job_pb.Job:
+def without_offer(job: pb.Job) -> pb.Job:
     """Return the job with any open offer hidden. Client RPCs use this view so that they never reveal offers."""
     if job.state != OFFERED:
         return job
@@ -203,47 +199,45 @@ def without_offer(job: job_pb.Job) -> job_pb.Job:
     return queued_job
 
 
-def has_goods_aboard(job: job_pb.Job) -> bool:
+def has_goods_aboard(job: pb.Job) -> bool:
     """Return whether a job is a picked-up delivery, which cannot end until someone accounts for the goods."""
-    return job.state == PICKED_UP and job.kind == types_pb.JOB_KIND_DELIVERY
+    return job.state == PICKED_UP and job.kind == pb.JOB_KIND_DELIVERY
 
 
-def is_completed_by_courier(job: job_pb.Job) -> bool:
+def is_completed_by_courier(job: pb.Job) -> bool:
     """Return whether the courier completed a job themselves, rather than an operator on their behalf."""
     return job.state == COMPLETED and job.ended_by == COURIER
 
 
-def is_lost(job: job_pb.Job) -> bool:
+def is_lost(job: pb.Job) -> bool:
     """Return whether a job was failed automatically because contact with its courier was lost."""
     return job.state == FAILED and job.ended_by == RULE
 
 
-def build_requeue_event(job: job_pb.Job) -> events_pb.JobQueued:
+def build_requeue_event(job: pb.Job) -> pb.JobQueued:
     """Build the event that requeues an expired job."""
-    event = events_pb.JobQueued(job_id=job.job_id, job=job)
+    event = pb.JobQueued(job_id=job.job_id, job=job)
     event.job.state = next_state(job, Step.QUEUE)
 
     for stop in get_route(event.job):
-        stop.state = job_pb.STOP_STATE_OPEN
+        stop.state = pb.STOP_STATE_OPEN
     for name in ("end_time", "ended_by", "end_reason"):
         event.job.ClearField(name)
 
     return event
 
 
-def build_release_event(
-    job: job_pb.Job, reason: str, fault: job_pb.Fault.ValueType, why: Reason
-) -> events_pb.JobReleased:
+def build_release_event(job: pb.Job, reason: str, fault: pb.Fault.ValueType, why: pb.Reason) -> pb.JobReleased:
     """Build the event that unassigns a job from its courier and requeues it.
 
     If the courier made a detour because the pickup moved, the amounts for it are removed from the fare and pay.
     Hourly couriers are allowed to hand jobs back, so they are never recorded as at fault.
     """
-    return events_pb.JobReleased(
+    return pb.JobReleased(
         job_id=job.job_id,
         courier_id=job.courier_id,
         reason=reason,
-        fault=None if job.paid_by_hour and fault == job_pb.FAULT_COURIER else fault,
+        fault=None if job.paid_by_hour and fault == pb.FAULT_COURIER else fault,
         why=why,
         way_fare_minor_units=sum_detour(job.fare),
         way_pay_minor_units=sum_detour(job.pay),

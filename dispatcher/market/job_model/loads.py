@@ -13,21 +13,20 @@ from dispatcher.core.times import duration_us, timestamp_us
 from dispatcher.market.job_model.orders import get_spec_path
 from dispatcher.market.job_model.schedule import Leg, get_priced_legs, set_legs
 from dispatcher.market.job_model.stops import FIRST, HANDOVER, LAST, get_route
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.loads import LOAD_FIELDS, NO_LOAD, Amounts
 
 # --- Loads
 
 # Include each field's index, because the order must match too.
 require_exhaustive(
-    set(enumerate(LOAD_FIELDS)), enumerate(field.name for field in types_pb.Load.DESCRIPTOR.fields), "load dimensions"
+    set(enumerate(LOAD_FIELDS)), enumerate(field.name for field in pb.Load.DESCRIPTOR.fields), "load dimensions"
 )
 
-to_amounts: Callable[[types_pb.Load], Amounts] = attrgetter(*LOAD_FIELDS)
+to_amounts: Callable[[pb.Load], Amounts] = attrgetter(*LOAD_FIELDS)
 
 
-def compute_load_changes(job: job_pb.Job) -> list[Amounts]:
+def compute_load_changes(job: pb.Job) -> list[Amounts]:
     """Return the net change in vehicle load at each stop on the route.
 
     Failed stops leave the load unchanged, and the last stop unloads whatever remains. A handover loads everything the
@@ -42,7 +41,7 @@ def compute_load_changes(job: job_pb.Job) -> list[Amounts]:
             changes = [*(NO_LOAD for _ in changes), aboard]
             continue
 
-        if stop.state == job_pb.STOP_STATE_FAILED:
+        if stop.state == pb.STOP_STATE_FAILED:
             changes.append(NO_LOAD)
             continue
 
@@ -54,7 +53,7 @@ def compute_load_changes(job: job_pb.Job) -> list[Amounts]:
     return [*changes, _subtract(NO_LOAD, aboard)]
 
 
-def compute_max_load(job: job_pb.Job) -> types_pb.Load:
+def compute_max_load(job: pb.Job) -> pb.Load:
     """Return the vehicle capacity that a job requires, which is the peak load in each dimension."""
     if len(job.stops) == 2:  # only a pickup and a drop-off
         return job.stops[FIRST].loaded
@@ -63,11 +62,11 @@ def compute_max_load(job: job_pb.Job) -> types_pb.Load:
     return _to_load(tuple(map(max, zip(*loads, strict=True))))
 
 
-def check_loads(job: job_pb.Job) -> None:
+def check_loads(job: pb.Job) -> None:
     """Raise InvalidField if a stop unloads more than is on board. Failed stops do not unload anything."""
     aboard = to_amounts(job.stops[FIRST].loaded)
     for rank, stop in enumerate(get_route(job)[1:LAST], 1):
-        unloaded = NO_LOAD if stop.state == job_pb.STOP_STATE_FAILED else to_amounts(stop.unloaded)
+        unloaded = NO_LOAD if stop.state == pb.STOP_STATE_FAILED else to_amounts(stop.unloaded)
         remaining = _subtract(aboard, unloaded)
 
         for name, amount, remainder in zip(LOAD_FIELDS, aboard, remaining, strict=True):
@@ -81,12 +80,12 @@ def check_loads(job: job_pb.Job) -> None:
 # --- Handovers
 
 
-def find_last_handover(job: job_pb.Job) -> int:
+def find_last_handover(job: pb.Job) -> int:
     """Return the route index of the last handover, or FIRST if the job has never been handed over."""
     return max((index for index, stop in enumerate(get_route(job)) if stop.purpose == HANDOVER), default=FIRST)
 
 
-def extract_courier_part(job: job_pb.Job) -> job_pb.Job:
+def extract_courier_part(job: pb.Job) -> pb.Job:
     """Return the current courier's part of a job as a standalone job, accepted and picked up at the handover.
 
     If there was no handover, return the job itself rather than a copy.
@@ -116,8 +115,8 @@ def extract_courier_part(job: job_pb.Job) -> job_pb.Job:
     return part
 
 
-def _to_load(amounts: Amounts) -> types_pb.Load:
-    return types_pb.Load(**{name: amount for name, amount in zip(LOAD_FIELDS, amounts, strict=True) if amount})
+def _to_load(amounts: Amounts) -> pb.Load:
+    return pb.Load(**{name: amount for name, amount in zip(LOAD_FIELDS, amounts, strict=True) if amount})
 
 
 def _add(first: Amounts, second: Amounts) -> Amounts:
@@ -128,7 +127,7 @@ def _subtract(first: Amounts, second: Amounts) -> Amounts:
     return tuple(map(sub, first, second))
 
 
-def compute_kept_us(job: job_pb.Job, at_us: int) -> int:
+def compute_kept_us(job: pb.Job, at_us: int) -> int:
     """Return the total time that the courier has kept a job's goods between shifts, up to market time ``at_us``."""
     since_us = timestamp_us(job.kept.since) or at_us
     return duration_us(job.kept.earlier) + max(at_us - since_us, 0)

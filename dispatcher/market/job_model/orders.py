@@ -22,11 +22,10 @@ from dispatcher.market.job_model.stops import (
     get_order_fields,
     get_route,
 )
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
-ONE_PERSON = types_pb.Load(persons=1)
-ONE_PARCEL = types_pb.Load(parcels=1)
+ONE_PERSON = pb.Load(persons=1)
+ONE_PARCEL = pb.Load(parcels=1)
 # Maps each stop-specific message field in JobSpec to a stop index and the corresponding JobStop field.
 _STOP_FIELDS = {
     "pickup": (FIRST, "place"),
@@ -41,21 +40,21 @@ _STOP_FIELDS = {
 }
 
 
-def fill_order(job: job_pb.Job, spec: job_pb.JobSpec) -> job_pb.Job:
+def fill_order(job: pb.Job, spec: pb.JobSpec) -> pb.Job:
     """Populate a job from a JobSpec and return it. The job must not have any stops yet."""
     job.kind = spec.kind
     job.vendor_id = spec.vendor_id
     job.pays_cash = spec.pays_cash
     job.reference = spec.reference
 
-    first = job.stops.add(stop_id=PICKUP_ID, purpose=PICKUP, state=job_pb.STOP_STATE_OPEN)
+    first = job.stops.add(stop_id=PICKUP_ID, purpose=PICKUP, state=pb.STOP_STATE_OPEN)
     for stop_id, between in enumerate(spec.stops[:], 1):
-        job.stops.add(stop_id=stop_id, purpose=BETWEEN, state=job_pb.STOP_STATE_OPEN, **get_order_fields(between))
-    last = job.stops.add(stop_id=DROPOFF_ID, purpose=DROPOFF, state=job_pb.STOP_STATE_OPEN)
+        job.stops.add(stop_id=stop_id, purpose=BETWEEN, state=pb.STOP_STATE_OPEN, **get_order_fields(between))
+    last = job.stops.add(stop_id=DROPOFF_ID, purpose=DROPOFF, state=pb.STOP_STATE_OPEN)
 
     first.hard_window = spec.hard_pickup_window
     last.hard_window = spec.hard_dropoff_window
-    first.proof = job_pb.PROOF_KIND_CODE if spec.needs_pickup_code else job_pb.PROOF_KIND_UNSPECIFIED
+    first.proof = pb.PROOF_KIND_CODE if spec.needs_pickup_code else pb.PROOF_KIND_UNSPECIFIED
     last.proof = spec.proof
     last.collect_minor_units = spec.collect_minor_units
 
@@ -74,31 +73,31 @@ def fill_order(job: job_pb.Job, spec: job_pb.JobSpec) -> job_pb.Job:
                     stop.details.CopyFrom(getattr(value, end))
 
     if not first.loaded.ByteSize():
-        first.loaded.CopyFrom(ONE_PERSON if spec.kind == types_pb.JOB_KIND_RIDE else ONE_PARCEL)
+        first.loaded.CopyFrom(ONE_PERSON if spec.kind == pb.JOB_KIND_RIDE else ONE_PARCEL)
     return job
 
 
-def get_ordered_stops(job: job_pb.Job) -> list[job_pb.JobStop]:
+def get_ordered_stops(job: pb.Job) -> list[pb.JobStop]:
     """Return the latest attempt at each stop that the client ordered, excluding returns and handovers."""
     stops = [find_latest_attempt(job, stop) for stop in get_route(job) if stop.purpose in (PICKUP, BETWEEN)]
     return [*stops, get_dropoff(job)]
 
 
-def to_job_spec(job: job_pb.Job) -> job_pb.JobSpec:
+def to_job_spec(job: pb.Job) -> pb.JobSpec:
     """Convert a job in its current form to a JobSpec. This is the inverse of ``fill_order``."""
     stops = get_ordered_stops(job)
     first, *between, last = stops
-    content = job_pb.JobContent(
+    content = pb.JobContent(
         pickup=get_order_fields(first).get("details"), dropoff=get_order_fields(last).get("details"), items=job.items
     )
 
-    return job_pb.JobSpec(
+    return pb.JobSpec(
         kind=job.kind,
         vendor_id=job.vendor_id,
-        stops=[job_pb.Stop(**get_order_fields(stop)) for stop in between],
+        stops=[pb.Stop(**get_order_fields(stop)) for stop in between],
         hard_pickup_window=first.hard_window,
         hard_dropoff_window=last.hard_window,
-        needs_pickup_code=first.proof == job_pb.PROOF_KIND_CODE,
+        needs_pickup_code=first.proof == pb.PROOF_KIND_CODE,
         proof=last.proof,
         collect_minor_units=last.collect_minor_units,
         content=content if content.ListFields() else None,
@@ -107,16 +106,16 @@ def to_job_spec(job: job_pb.Job) -> job_pb.JobSpec:
     )
 
 
-def get_attributes(job: job_pb.Job | job_pb.JobAttributes, *without: str) -> dict[str, Any]:
+def get_attributes(job: pb.Job | pb.JobAttributes, *without: str) -> dict[str, Any]:
     """Return the JobAttributes fields as a dictionary, excluding those listed in ``without``."""
-    return {name: getattr(job, name) for name in job_pb.JobAttributes.DESCRIPTOR.fields_by_name if name not in without}
+    return {name: getattr(job, name) for name in pb.JobAttributes.DESCRIPTOR.fields_by_name if name not in without}
 
 
-def with_attributes(job: job_pb.Job, attributes: job_pb.JobAttributes) -> job_pb.Job:
+def with_attributes(job: pb.Job, attributes: pb.JobAttributes) -> pb.Job:
     """Return a copy of a job with its attributes replaced."""
     changed = copy_message(job)
     clear_fields(changed, get_attributes(job))
-    changed.MergeFrom(job_pb.Job(**get_attributes(attributes)))
+    changed.MergeFrom(pb.Job(**get_attributes(attributes)))
     return changed
 
 
@@ -135,7 +134,7 @@ def get_spec_path(index: int, name: str) -> str:
     return f"spec.{field}{dot}{rest}"
 
 
-def _clear_zeros(load: types_pb.Load) -> None:
+def _clear_zeros(load: pb.Load) -> None:
     """Clear optional fields that are set to 0, so that equivalent loads compare equal."""
     for field, amount in load.ListFields():
         if not amount:

@@ -14,8 +14,7 @@ from dispatcher.core.times import DAY_US, SECOND, duration_us
 from dispatcher.pricing import floors
 from dispatcher.pricing.prices import build_waiting_terms
 from dispatcher.pricing.tariffs import Rates, find_tariff, to_rates
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
 # --- Limits
 
@@ -33,7 +32,7 @@ CAP_STARTS_WITHIN_US = 366 * DAY_US
 CAP_ENDS_WITHIN_US = 10 * 366 * DAY_US
 
 
-def position_limit_us(policy: policy_pb.Policy) -> int:
+def position_limit_us(policy: pb.Policy) -> int:
     """Return the maximum age of a GPS fix that can be used for matching, in microseconds."""
     couriers = policy.couriers
     if couriers.HasField("position_limit"):
@@ -89,13 +88,13 @@ class JobRules:
     default_service_us: tuple[int, int]
     one_pickup: bool
     shares_en_route: bool
-    paid_waiting: Mapping[int, job_pb.WaitingTerms | None]
+    paid_waiting: Mapping[int, pb.WaitingTerms | None]
     plausibility: Plausibility | None
     has_job_floor: bool
-    period_counts: frozenset[policy_pb.CountedWork.ValueType]
+    period_counts: frozenset[pb.CountedWork.ValueType]
 
 
-def build_job_rules(policy: policy_pb.Policy) -> JobRules:
+def build_job_rules(policy: pb.Policy) -> JobRules:
     """Extract the job rules from a policy."""
     matching = policy.matching
     planar = policy.travel.planar
@@ -124,13 +123,13 @@ def build_job_rules(policy: policy_pb.Policy) -> JobRules:
     )
 
 
-def _read_plausibility(policy: policy_pb.Policy) -> Plausibility | None:
+def _read_plausibility(policy: pb.Policy) -> Plausibility | None:
     if not policy.HasField("plausibility") or policy.travel.HasField("planar"):
         return None
     return Plausibility(policy.plausibility.stop_distance_metres, policy.plausibility.fastest_mps)
 
 
-def _read_promise(matching: policy_pb.MatchingPolicy) -> Promise:
+def _read_promise(matching: pb.MatchingPolicy) -> Promise:
     promise = matching.promise
     return Promise(
         detour_share=promise.detour_share,

@@ -23,7 +23,7 @@ from dispatcher.market.job_model.stops import (
 )
 from geo.travel.models import TravelTime
 from geo.units import Point
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 
 # --- Stops as plain numbers
 
@@ -68,13 +68,13 @@ class Visit(NamedTuple):
         return nan if self.service_us is None else self.service_us / SECOND
 
 
-def enumerate_route(job: job_pb.Job) -> Iterator[tuple[int, job_pb.JobStop]]:
+def enumerate_route(job: pb.Job) -> Iterator[tuple[int, pb.JobStop]]:
     """Yield ``(index, stop)`` for each stop on a job's route. The indexes are FIRST, 1, 2, … and LAST."""
     route = get_route(job)
     return zip((*range(len(route) - 1), LAST), route, strict=True)
 
 
-def build_visits(job: job_pb.Job, default_service_us: tuple[int, int], *, expected: bool = False) -> list[Visit]:
+def build_visits(job: pb.Job, default_service_us: tuple[int, int], *, expected: bool = False) -> list[Visit]:
     """Build a visit for each stop on a job's route. The first visit's window opens when the pickup is due.
 
     Args:
@@ -131,12 +131,12 @@ class Leg(NamedTuple):
     seconds: int
 
 
-def get_priced_legs(job: job_pb.Job) -> list[Leg]:
+def get_priced_legs(job: pb.Job) -> list[Leg]:
     """Return the leg to each stop on the route, as used for pricing. The first leg has zero length."""
     return [Leg(stop.distance_metres, stop.duration.seconds) for stop in get_route(job)]
 
 
-def set_legs(job: job_pb.Job, legs: Sequence[Leg], trip_s: int) -> None:
+def set_legs(job: pb.Job, legs: Sequence[Leg], trip_s: int) -> None:
     """Store each stop's leg on the job. ``trip_s`` is the total trip duration in seconds, including time at stops."""
     for stop, leg in zip(get_route(job), legs, strict=True):
         stop.distance_metres, stop.duration.seconds = leg

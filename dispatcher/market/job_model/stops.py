@@ -15,8 +15,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import clear_fields, copy_message
 from dispatcher.core.times import duration_us, set_time, timestamp_us
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # Indexes into a list of stops.
 FIRST = 0
@@ -31,13 +30,13 @@ NEVER = 2**62
 # Positions within this many metres of each other count as the same place.
 SAME_PLACE_M = 100
 
-PICKUP = job_pb.STOP_PURPOSE_PICKUP
-DROPOFF = job_pb.STOP_PURPOSE_DROPOFF
-BETWEEN = job_pb.STOP_PURPOSE_BETWEEN
-SECOND_ATTEMPT = job_pb.STOP_PURPOSE_SECOND_ATTEMPT
-RETURN = job_pb.STOP_PURPOSE_RETURN
-HANDOVER = job_pb.STOP_PURPOSE_HANDOVER
-PARCEL = types_pb.GOODS_PARCEL
+PICKUP = pb.STOP_PURPOSE_PICKUP
+DROPOFF = pb.STOP_PURPOSE_DROPOFF
+BETWEEN = pb.STOP_PURPOSE_BETWEEN
+SECOND_ATTEMPT = pb.STOP_PURPOSE_SECOND_ATTEMPT
+RETURN = pb.STOP_PURPOSE_RETURN
+HANDOVER = pb.STOP_PURPOSE_HANDOVER
+PARCEL = pb.GOODS_PARCEL
 _PURPOSE_NAMES = {
     PICKUP: "pickup",
     DROPOFF: "drop-off",
@@ -49,17 +48,17 @@ _PURPOSE_NAMES = {
 # --- Finding stops
 
 
-def get_route(job: job_pb.Job) -> list[job_pb.JobStop]:
+def get_route(job: pb.Job) -> list[pb.JobStop]:
     """Return the stops that have not been removed, in order. They are references into ``job``, not copies."""
-    return [stop for stop in job.stops[:] if stop.state != job_pb.STOP_STATE_REMOVED]
+    return [stop for stop in job.stops[:] if stop.state != pb.STOP_STATE_REMOVED]
 
 
-def open_stops(job: job_pb.Job) -> list[job_pb.JobStop]:
+def open_stops(job: pb.Job) -> list[pb.JobStop]:
     """Return the stops that are still open, in order."""
-    return [stop for stop in job.stops[:] if stop.state == job_pb.STOP_STATE_OPEN]
+    return [stop for stop in job.stops[:] if stop.state == pb.STOP_STATE_OPEN]
 
 
-def get_stop(job: job_pb.Job, stop_id: int, field: str = "stop") -> job_pb.JobStop:
+def get_stop(job: pb.Job, stop_id: int, field: str = "stop") -> pb.JobStop:
     """Return the stop with the given ID. Raise InvalidField for ``field`` if there is no such stop."""
     for stop in job.stops:
         if stop.stop_id == stop_id:
@@ -69,9 +68,9 @@ def get_stop(job: job_pb.Job, stop_id: int, field: str = "stop") -> job_pb.JobSt
     raise InvalidField(field, f"must be the id of a stop of job {job.job_id!r}: {ids}", "NO_SUCH_STOP")
 
 
-def find_latest_attempt(job: job_pb.Job, stop: job_pb.JobStop) -> job_pb.JobStop:
+def find_latest_attempt(job: pb.Job, stop: pb.JobStop) -> pb.JobStop:
     """Return the latest attempt at a stop, or the stop itself if it has not been retried."""
-    if stop.state == job_pb.STOP_STATE_OPEN:
+    if stop.state == pb.STOP_STATE_OPEN:
         return stop
 
     first_id = stop.first_attempt_id or stop.stop_id
@@ -81,29 +80,29 @@ def find_latest_attempt(job: job_pb.Job, stop: job_pb.JobStop) -> job_pb.JobStop
     return stop
 
 
-def find_unretried_stops(route: Sequence[job_pb.JobStop]) -> list[job_pb.JobStop]:
+def find_unretried_stops(route: Sequence[pb.JobStop]) -> list[pb.JobStop]:
     """Return the failed stops on a route that have not been retried."""
     latest = {stop.first_attempt_id or stop.stop_id: stop for stop in route}
-    return [stop for stop in latest.values() if stop.state == job_pb.STOP_STATE_FAILED]
+    return [stop for stop in latest.values() if stop.state == pb.STOP_STATE_FAILED]
 
 
-def get_dropoff(job: job_pb.Job) -> job_pb.JobStop:
+def get_dropoff(job: pb.Job) -> pb.JobStop:
     """Return the ordered drop-off, or the latest attempt at it."""
     dropoff = next((stop for stop in job.stops if stop.purpose == DROPOFF), job.stops[LAST])
     return find_latest_attempt(job, dropoff)
 
 
-def format_stop_name(stop: job_pb.JobStop | job_pb.PlanStop) -> str:
+def format_stop_name(stop: pb.JobStop | pb.PlanStop) -> str:
     """Return a human-readable name for a stop."""
     return _PURPOSE_NAMES.get(stop.purpose, f"stop {stop.stop_id}")
 
 
-def to_point(position: types_pb.Position) -> tuple[float, float]:
+def to_point(position: pb.Position) -> tuple[float, float]:
     """Return the latitude and longitude of a position."""
     return position.latitude, position.longitude
 
 
-def get_route_points(job: job_pb.Job) -> list[tuple[float, float]]:
+def get_route_points(job: pb.Job) -> list[tuple[float, float]]:
     """Return the latitude and longitude of each stop on the route."""
     return [to_point(stop.place.position) for stop in get_route(job)]
 
@@ -116,29 +115,29 @@ class StopKey(NamedTuple):
 
     job_id: str
     stop_id: int
-    purpose: job_pb.StopPurpose.ValueType
+    purpose: pb.StopPurpose.ValueType
 
 
-def to_stop_key(stop: job_pb.PlanStop) -> StopKey:
+def to_stop_key(stop: pb.PlanStop) -> StopKey:
     """Return the key of a stop in a plan."""
     return StopKey(stop.job_id, stop.stop_id, stop.purpose)
 
 
-def get_open_stop_keys(job: job_pb.Job) -> list[StopKey]:
+def get_open_stop_keys(job: pb.Job) -> list[StopKey]:
     """Return the keys of the open stops in order."""
     return [StopKey(job.job_id, stop.stop_id, stop.purpose) for stop in open_stops(job)]
 
 
-def to_plan_stop(key: StopKey, expected_us: int | None = None) -> job_pb.PlanStop:
+def to_plan_stop(key: StopKey, expected_us: int | None = None) -> pb.PlanStop:
     """Build a plan stop from a key. If given, ``expected_us`` is its expected service start in market time."""
-    stop = job_pb.PlanStop()
+    stop = pb.PlanStop()
     stop.job_id, stop.stop_id, stop.purpose = key
     if expected_us is not None:
         set_time(stop.expected_time, expected_us)
     return stop
 
 
-def expected_us(job: job_pb.Job, end: int, plan: Iterable[job_pb.PlanStop]) -> int:
+def expected_us(job: pb.Job, end: int, plan: Iterable[pb.PlanStop]) -> int:
     """Return a plan's expected market time for a job's FIRST or LAST stop, or 0 if the stop is not in the plan."""
     key = job.job_id, job.stops[end].stop_id
     for stop in plan:
@@ -152,15 +151,15 @@ def expected_us(job: job_pb.Job, end: int, plan: Iterable[job_pb.PlanStop]) -> i
 
 def get_order_fields(stop: Message, *without: str) -> dict[str, Any]:
     """Return a stop's populated, client-specified fields as a dictionary, excluding those listed in ``without``."""
-    names = job_pb.Stop.DESCRIPTOR.fields_by_name
+    names = pb.Stop.DESCRIPTOR.fields_by_name
     return {
         field.name: value for field, value in stop.ListFields() if field.name in names and field.name not in without
     }
 
 
-def build_second_attempt(stop: job_pb.JobStop) -> job_pb.JobStop:
+def build_second_attempt(stop: pb.JobStop) -> pb.JobStop:
     """Build a new stop that retries a failed one, without its time window."""
-    return job_pb.JobStop(
+    return pb.JobStop(
         purpose=SECOND_ATTEMPT,
         first_attempt_id=stop.first_attempt_id or stop.stop_id,
         code_seed=stop.code_seed or str(stop.stop_id),
@@ -168,7 +167,7 @@ def build_second_attempt(stop: job_pb.JobStop) -> job_pb.JobStop:
     )
 
 
-def with_route(job: job_pb.Job, route: Sequence[job_pb.JobStop]) -> job_pb.Job:
+def with_route(job: pb.Job, route: Sequence[pb.JobStop]) -> pb.Job:
     """Return a copy of a job with a new route. All route changes go through this function.
 
     New stops are assigned an ID. Existing stops keep their progress, or are marked as removed if they are not in the
@@ -185,10 +184,10 @@ def with_route(job: job_pb.Job, route: Sequence[job_pb.JobStop]) -> job_pb.Job:
         stop = new_job.stops[LAST]
         if old_stops.pop(route_stop.stop_id, None) is None:
             stop.stop_id = next_id
-            stop.state = job_pb.STOP_STATE_OPEN
+            stop.state = pb.STOP_STATE_OPEN
             next_id += 1
         clear_fields(stop, get_order_fields(stop))
-        stop.MergeFrom(job_pb.JobStop(code_seed=route_stop.code_seed, **get_order_fields(route_stop)))
+        stop.MergeFrom(pb.JobStop(code_seed=route_stop.code_seed, **get_order_fields(route_stop)))
 
     for index, stop in enumerate(open_stops(new_job)):
         if not stop.HasField("arrive_time"):
@@ -200,7 +199,7 @@ def with_route(job: job_pb.Job, route: Sequence[job_pb.JobStop]) -> job_pb.Job:
     for index, stop in enumerate(job.stops):
         if stop.stop_id in old_stops:
             removed_stop = copy_message(stop)
-            removed_stop.state = job_pb.STOP_STATE_REMOVED
+            removed_stop.state = pb.STOP_STATE_REMOVED
             new_job.stops.insert(min(index, len(new_job.stops) - 1), removed_stop)
 
     if route[FIRST].after != job.stops[FIRST].after:  # a new pickup time invalidates earlier estimates and reports
@@ -213,14 +212,14 @@ def with_route(job: job_pb.Job, route: Sequence[job_pb.JobStop]) -> job_pb.Job:
 # --- Stop progress
 
 
-def end_stop(job: job_pb.Job, stop: job_pb.JobStop, at: Timestamp, *, failed: bool = False) -> None:
+def end_stop(job: pb.Job, stop: pb.JobStop, at: Timestamp, *, failed: bool = False) -> None:
     """Mark a stop as served or failed, and its job as picked up."""
-    job.state = job_pb.JOB_STATE_PICKED_UP
-    stop.state = job_pb.STOP_STATE_FAILED if failed else job_pb.STOP_STATE_SERVED
+    job.state = pb.JOB_STATE_PICKED_UP
+    stop.state = pb.STOP_STATE_FAILED if failed else pb.STOP_STATE_SERVED
     stop.end_time.CopyFrom(at)
 
 
-def reach_last_stop(job: job_pb.Job, at: Timestamp) -> bool:
+def reach_last_stop(job: pb.Job, at: Timestamp) -> bool:
     """Mark any open stops before the last as served, as apps may skip reports. Return whether there were any."""
     skipped = open_stops(job)[:LAST]
     for stop in skipped:
@@ -228,29 +227,29 @@ def reach_last_stop(job: job_pb.Job, at: Timestamp) -> bool:
     return bool(skipped)
 
 
-def close_stops(job: job_pb.Job) -> None:
+def close_stops(job: pb.Job) -> None:
     """Cancel a finished job's open stops and derive its outcome from the stops that were served."""
     for stop in open_stops(job):
-        stop.state = job_pb.STOP_STATE_CANCELLED
+        stop.state = pb.STOP_STATE_CANCELLED
 
-    if job.stops[LAST].state == job_pb.STOP_STATE_SERVED:
-        job.outcome = job_pb.JOB_OUTCOME_RETURNED if is_returning(job) else job_pb.JOB_OUTCOME_DELIVERED
-    elif job.stops[FIRST].state == job_pb.STOP_STATE_SERVED:
-        job.outcome = job_pb.JOB_OUTCOME_FAILED
+    if job.stops[LAST].state == pb.STOP_STATE_SERVED:
+        job.outcome = pb.JOB_OUTCOME_RETURNED if is_returning(job) else pb.JOB_OUTCOME_DELIVERED
+    elif job.stops[FIRST].state == pb.STOP_STATE_SERVED:
+        job.outcome = pb.JOB_OUTCOME_FAILED
 
 
-def count_passed_stops(job: job_pb.Job) -> int:
+def count_passed_stops(job: pb.Job) -> int:
     """Count the stops that can no longer be changed: those already reached or finished, excluding the last stop."""
     return sum(stop.HasField("arrive_time") or stop.HasField("end_time") for stop in get_route(job)[:LAST])
 
 
-def was_reached(stop: job_pb.JobStop) -> bool:
+def was_reached(stop: pb.JobStop) -> bool:
     """Return whether the courier got to a stop, meaning that they served it or failed it on site."""
-    is_failed_there = stop.state == job_pb.STOP_STATE_FAILED and (stop.nobody_there or stop.HasField("arrive_time"))
-    return stop.state == job_pb.STOP_STATE_SERVED or is_failed_there
+    is_failed_there = stop.state == pb.STOP_STATE_FAILED and (stop.nobody_there or stop.HasField("arrive_time"))
+    return stop.state == pb.STOP_STATE_SERVED or is_failed_there
 
 
-def is_returning(job: job_pb.Job) -> bool:
+def is_returning(job: pb.Job) -> bool:
     """Return whether the job's last stop is a return of undelivered goods."""
     return job.stops[LAST].purpose == RETURN
 
@@ -266,24 +265,24 @@ class BookedTime(NamedTuple):
     at_us: int
 
 
-def find_booked_time(kind: types_pb.JobKind.ValueType, route: Sequence[job_pb.JobStop]) -> BookedTime | None:
+def find_booked_time(kind: pb.JobKind.ValueType, route: Sequence[pb.JobStop]) -> BookedTime | None:
     """Return the start of the route's first window, falling back to the deadline for rides (goods can arrive early)."""
     for index, stop in enumerate(route):
         if stop.after.seconds:
             return BookedTime(LAST if stop is route[LAST] else index, "after", timestamp_us(stop.after))
 
-    if kind == types_pb.JOB_KIND_RIDE and route[LAST].before.seconds and not route[FIRST].before.seconds:
+    if kind == pb.JOB_KIND_RIDE and route[LAST].before.seconds and not route[FIRST].before.seconds:
         return BookedTime(LAST, "before", timestamp_us(route[LAST].before))
     return None
 
 
-def ordered_start_us(job: job_pb.Job) -> int:
+def ordered_start_us(job: pb.Job) -> int:
     """Return the earliest pickup time the order allows: the start of its window, or else when the job was placed."""
     first = job.stops[FIRST]
     return timestamp_us(first.after if first.HasField("after") else job.place_time)
 
 
-def due_pickup_us(job: job_pb.Job) -> int:
+def due_pickup_us(job: pb.Job) -> int:
     """Return when a job is due for pickup: the time derived from its arrival, the booked time, or the order time.
 
     The derived time is set by ``trips.fill_due_pickup`` whenever the job is priced or changed.
@@ -295,17 +294,17 @@ def due_pickup_us(job: job_pb.Job) -> int:
     return timestamp_us(first.after if first.HasField("after") else job.place_time)
 
 
-def has_ready_time(job: job_pb.Job) -> bool:
+def has_ready_time(job: pb.Job) -> bool:
     """Return whether a job has a reported or an estimated ready time, which overrides the requested pickup time."""
     return job.HasField("ready_time") or job.HasField("estimated_ready_time")
 
 
-def is_ready_time_estimated(job: job_pb.Job) -> bool:
+def is_ready_time_estimated(job: pb.Job) -> bool:
     """Return whether a job's ready time is only an estimate, because none has been reported."""
     return job.HasField("estimated_ready_time") and not job.HasField("ready_time")
 
 
-def ready_us(job: job_pb.Job) -> int:
+def ready_us(job: pb.Job) -> int:
     """Return when a job should be ready for pickup, preferring the latest report, then the estimate, then the order.
 
     Only parcels can be picked up before the pickup time derived from the requested arrival.
@@ -317,20 +316,20 @@ def ready_us(job: job_pb.Job) -> int:
     return max(timestamp_us(job.ready_time), timestamp_us(job.due_pickup_time))
 
 
-def unreported_ready_us(job: job_pb.Job) -> int:
+def unreported_ready_us(job: pb.Job) -> int:
     """Return a job's estimated or ordered ready time, ignoring any reports."""
     if job.HasField("estimated_ready_time"):
         return timestamp_us(job.estimated_ready_time)
     return ordered_start_us(job) if job.goods == PARCEL else due_pickup_us(job)
 
 
-def deadline_us(job: job_pb.Job) -> int:
+def deadline_us(job: pb.Job) -> int:
     """Return the client's deadline for the last stop, or NEVER if there is none."""
     last = job.stops[LAST]
     return timestamp_us(last.before) if last.HasField("before") else NEVER
 
 
-def trip_begun_us(job: job_pb.Job) -> int:
+def trip_begun_us(job: pb.Job) -> int:
     """Return when a picked-up job's trip started, counting the ordered service time at the pickup as part of it."""
     first = job.stops[FIRST]
     arrived_us = max(timestamp_us(first.arrive_time) or timestamp_us(job.assign_time), due_pickup_us(job))

@@ -8,13 +8,11 @@ from dispatcher.core.times import timestamp_us
 from dispatcher.market.job_model.stops import DROPOFF, FIRST, LAST, get_dropoff, get_route, to_point
 from dispatcher.pricing.tariffs import URGENT, Rates, Shipment, Surcharges, build_surcharge_lines, is_urgent
 from geo.zones.zone_set import ZoneSet
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 
 def compute_job_surcharges(
-    job: job_pb.Job, rates: tuple[Rates, Rates], zones: ZoneSet, now_us: int, before: job_pb.Job | None = None
+    job: pb.Job, rates: tuple[Rates, Rates], zones: ZoneSet, now_us: int, before: pb.Job | None = None
 ) -> Surcharges:
     """Return the surcharge lines for a job's fare and pay.
 
@@ -48,9 +46,7 @@ def compute_job_surcharges(
     return fare, pay
 
 
-def _is_urgent(
-    tariff: policy_pb.Tariff, job: job_pb.Job, now_us: int, before: job_pb.Job | None, price: types_pb.Price
-) -> bool:
+def _is_urgent(tariff: pb.Tariff, job: pb.Job, now_us: int, before: pb.Job | None, price: pb.Price) -> bool:
     """Return whether the urgency surcharge applies. ``price`` is the job's price before any change.
 
     A job can only become urgent when it is placed or its deadline is brought forward, never just by waiting.
@@ -62,7 +58,7 @@ def _is_urgent(
     return is_tighter or any(line.kind == URGENT for line in price.lines)
 
 
-def _time_left_us(job: job_pb.Job, now_us: int) -> float:
+def _time_left_us(job: pb.Job, now_us: int) -> float:
     """Return the time left until the ordered drop-off's deadline, or infinity if it has none."""
     dropoff = next((stop for stop in job.stops if stop.purpose == DROPOFF), job.stops[LAST])
     if not dropoff.HasField("before"):

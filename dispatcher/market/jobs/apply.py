@@ -45,17 +45,13 @@ from dispatcher.market.travel import etas, plans, stop_times
 from dispatcher.market.travel.estimates import follow_ready_time, reported_delay_us
 from dispatcher.pricing.prices import add_waiting, append_line, count_follow_up, remove_detour, set_prices
 from dispatcher.pricing.tariffs import saturate
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
-Event = events_pb.Event
+Event = pb.Event
 # Events that can mark a courier's arrival at a stop.
-ArrivalStep = events_pb.CourierArrived | events_pb.StopReported | events_pb.JobCompleted
-ARRIVED = courier_pb.PROGRESS_STEP_ARRIVED
-FAILED = courier_pb.PROGRESS_STEP_FAILED
+ArrivalStep = pb.CourierArrived | pb.StopReported | pb.JobCompleted
+ARRIVED = pb.PROGRESS_STEP_ARRIVED
+FAILED = pb.PROGRESS_STEP_FAILED
 
 
 def job_quoted(state: MarketState, event: Event) -> None:
@@ -69,7 +65,7 @@ def job_placed(state: MarketState, event: Event) -> None:
     _queue_or_schedule(state, enter_job(state, event, job), event)
 
 
-def _queue_or_schedule(state: MarketState, job: job_pb.Job, event: Event) -> None:
+def _queue_or_schedule(state: MarketState, job: pb.Job, event: Event) -> None:
     """Add a placed job to the queue or, if it is scheduled for later, register its deadlines."""
     if job.state != lifecycle.SCHEDULED:
         enqueue(state, job, event)
@@ -93,7 +89,7 @@ def job_queued(state: MarketState, event: Event) -> None:
 
 def job_expired(state: MarketState, event: Event) -> None:
     body = event.job_expired
-    job = end_job(state, event, body.job_id, lifecycle.EXPIRED, job_pb.ACTOR_RULE, body.reason)
+    job = end_job(state, event, body.job_id, lifecycle.EXPIRED, pb.ACTOR_RULE, body.reason)
     if job.is_booking and job.HasField("place_time"):
         note_setback(state, job.job_id, "", "")
 
@@ -121,7 +117,7 @@ def job_released(state: MarketState, event: Event) -> None:
         journal.record(job.money, body.postings)
         add_earnings(state, body.courier_id, body.postings)
 
-    if body.fault == job_pb.FAULT_NOBODY:
+    if body.fault == pb.FAULT_NOBODY:
         drop_change(job, format_record_reason(body))
     else:
         drop_change(job, "the courier no longer has the job")
@@ -135,21 +131,19 @@ def job_released(state: MarketState, event: Event) -> None:
         exclude_courier(state, body.job_id, body.courier_id)
     remove_from_courier(state, body.courier_id, body.job_id, event, body)
 
-    if body.fault == job_pb.FAULT_COURIER:
+    if body.fault == pb.FAULT_COURIER:
         record_conduct(state, body.courier_id, released=1.0)
     # No fault is recorded when an hourly courier hands a job back (see ``build_release_event``).
-    if body.fault == job_pb.FAULT_COURIER or (not body.fault and state.is_hourly(body.courier_id)):
+    if body.fault == pb.FAULT_COURIER or (not body.fault and state.is_hourly(body.courier_id)):
         note_setback(state, body.job_id, body.courier_id, body.reason)
 
 
-def _record_interruption(
-    state: MarketState, job: job_pb.Job, event: Event, postings: types_pb.Postings | None = None
-) -> None:
+def _record_interruption(state: MarketState, job: pb.Job, event: Event, postings: pb.Postings | None = None) -> None:
     """Record that a courier's job was interrupted, in case their phone still has unsent reports about it."""
-    earlier = state.incidents.find_interrupted(job.job_id, job.courier_id) or snapshot_pb.InterruptedJob()
+    earlier = state.incidents.find_interrupted(job.job_id, job.courier_id) or pb.InterruptedJob()
     earned_amount = journal.sum_earnings_with_held(postings, job.courier_id) if postings else 0
 
-    interrupted = snapshot_pb.InterruptedJob(
+    interrupted = pb.InterruptedJob(
         job_id=job.job_id,
         courier_id=job.courier_id,
         time=event.time,
@@ -173,7 +167,7 @@ def work_reported_late(state: MarketState, event: Event) -> None:
     body = event.work_reported_late
     interrupted = state.incidents.find_interrupted(body.job_id, body.courier_id)
     if interrupted is None:
-        interrupted = snapshot_pb.InterruptedJob(job_id=body.job_id, courier_id=body.courier_id, needs_operator=True)
+        interrupted = pb.InterruptedJob(job_id=body.job_id, courier_id=body.courier_id, needs_operator=True)
 
     interrupted.waiting.extend(body.reports)
     interrupted.time.CopyFrom(event.time)
@@ -187,7 +181,7 @@ def cash_reported(state: MarketState, event: Event) -> None:
     take_cash(get_job_for_update(state, job_id, event), report)
 
     if differs_from_due(report.cash):
-        difference = events_pb.CashReported(job_id=job_id, report=report)
+        difference = pb.CashReported(job_id=job_id, report=report)
         difference.report.time.CopyFrom(event.time)
         state.incidents.cash_differences[job_id, report.stop] = difference
 
@@ -208,13 +202,13 @@ def job_failed(state: MarketState, event: Event) -> None:
         end_stop(job, job.stops[LAST], occurred_time(body, event.time), failed=body.nobody_there)
         job.stops[LAST].nobody_there = body.nobody_there
 
-    actor = body.by or job_pb.ACTOR_COURIER
+    actor = body.by or pb.ACTOR_COURIER
     end_job(state, event, body.job_id, lifecycle.FAILED, actor, reason=body.reason, body=body)
-    if body.goods_left and body.by != job_pb.ACTOR_OPERATOR:
+    if body.goods_left and body.by != pb.ACTOR_OPERATOR:
         note_setback(state, body.job_id, body.courier_id, body.reason, has_goods=True)
-    elif body.nobody_there and body.by != job_pb.ACTOR_OPERATOR:
+    elif body.nobody_there and body.by != pb.ACTOR_OPERATOR:
         note_setback(state, body.job_id, body.courier_id, body.reason, nobody_there=True)
-    elif body.at_platform_cost and body.by != job_pb.ACTOR_OPERATOR:
+    elif body.at_platform_cost and body.by != pb.ACTOR_OPERATOR:
         note_setback(state, body.job_id, body.courier_id, body.reason, is_failed_ride=True)
     job.fault = body.fault
     set_why(job, get_why(body))
@@ -265,7 +259,7 @@ def job_picked_up(state: MarketState, event: Event) -> None:
         stop_times.learn_pickup(state, job)
 
 
-def is_timed(step: events_pb.JobPickedUp | events_pb.JobCompleted) -> bool:
+def is_timed(step: pb.JobPickedUp | pb.JobCompleted) -> bool:
     """Return whether a step's time was reported by the courier's app rather than estimated."""
     return not step.HasField("occurred") or step.occurred.HasField("reported_time")
 
@@ -292,7 +286,7 @@ def ready_reported(state: MarketState, event: Event) -> None:
         _replan_pickup(state, job, body)
 
 
-def _replan_pickup(state: MarketState, job: job_pb.Job, body: events_pb.ReadyReported) -> None:
+def _replan_pickup(state: MarketState, job: pb.Job, body: pb.ReadyReported) -> None:
     """Update the courier's plan and ETAs after the ready time has changed."""
     # A courier who arrives by the ready time is not late.
     if timestamp_us(job.announced_pickup_time) < timestamp_us(job.ready_time):
@@ -307,7 +301,7 @@ def stop_chosen(state: MarketState, event: Event) -> None:
     _replan(state, job, body.plan, not_before_us=state.time_us)  # the courier was heading elsewhere until now
 
 
-def _replan(state: MarketState, job: job_pb.Job, plan: Sequence[job_pb.PlanStop], not_before_us: int = 0) -> None:
+def _replan(state: MarketState, job: pb.Job, plan: Sequence[pb.PlanStop], not_before_us: int = 0) -> None:
     """Switch to the new stop order, if there is one, and recompute ETAs from the courier's last known position."""
     courier = state.couriers[job.courier_id]
     clock = state.clocks[job.courier_id]
@@ -334,7 +328,7 @@ def stop_reported(state: MarketState, event: Event) -> None:
     _reorder_plan(state, body)
     if body.nobody_there:
         note_setback(state, body.job_id, body.courier_id, body.reason, nobody_there=True)
-    elif body.step == FAILED and job.kind == types_pb.JOB_KIND_DELIVERY:
+    elif body.step == FAILED and job.kind == pb.JOB_KIND_DELIVERY:
         note_setback(state, body.job_id, body.courier_id, body.reason, has_goods=True)
 
     if visit.rank == LAST:  # record only the arrival; if the stop is finished, a ``stop_changed`` event follows
@@ -362,35 +356,35 @@ def stop_reported(state: MarketState, event: Event) -> None:
         _leave(state, event, job, visit, at_us)
 
 
-def _reorder_plan(state: MarketState, body: events_pb.JobPickedUp | events_pb.StopReported) -> None:
+def _reorder_plan(state: MarketState, body: pb.JobPickedUp | pb.StopReported) -> None:
     if body.plan:
         plans.replace_plan(state, state.couriers[body.courier_id], body.plan)
 
 
-def _learn_leg(state: MarketState, job: job_pb.Job, visit: Visit, step: ArrivalStep) -> None:
+def _learn_leg(state: MarketState, job: pb.Job, visit: Visit, step: ArrivalStep) -> None:
     """Update travel time estimates from the leg to a stop. Skip operator-entered steps, whose times are imprecise."""
     if step.occurred.by_operator:
         return
 
     at_us = occurred_us(step, state.time_us)
-    is_arrival = isinstance(step, events_pb.CourierArrived)
-    if isinstance(step, events_pb.StopReported):
-        is_arrival = step.step in (ARRIVED, courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF)
+    is_arrival = isinstance(step, pb.CourierArrived)
+    if isinstance(step, pb.StopReported):
+        is_arrival = step.step in (ARRIVED, pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF)
     etas.learn_leg(state, job, visit, at_us, is_arrival=is_arrival)
 
 
-def _arrive(state: MarketState, event: Event, job: job_pb.Job, visit: Visit, step: ArrivalStep) -> None:
+def _arrive(state: MarketState, event: Event, job: pb.Job, visit: Visit, step: ArrivalStep) -> None:
     _learn_leg(state, job, visit, step)
     at_us = occurred_us(step, state.time_us)
     move_courier(state, event, job, visit.point, at_us, at_us)
 
 
-def _leave(state: MarketState, event: Event, job: job_pb.Job, visit: Visit, at_us: int) -> None:
+def _leave(state: MarketState, event: Event, job: pb.Job, visit: Visit, at_us: int) -> None:
     """Move the courier to a finished stop, departing after the second half of the modelled service time."""
     move_courier(state, event, job, visit.point, at_us, at_us + min(visit.setup_us, visit.stay_us))
 
 
-def _reach_last_stop(state: MarketState, job: job_pb.Job, step_time: Timestamp, step: ArrivalStep) -> None:
+def _reach_last_stop(state: MarketState, job: pb.Job, step_time: Timestamp, step: ArrivalStep) -> None:
     """Close any earlier stops that the app never reported. If there are none, learn from the last leg's travel time."""
     if not reach_last_stop(job, step_time):
         _learn_leg(state, job, state.visits[job.job_id][LAST], step)
@@ -441,7 +435,7 @@ def job_completed(state: MarketState, event: Event) -> None:
     remove_from_courier(state, body.courier_id, body.job_id, event, body, dropoff)
 
 
-def settle(state: MarketState, job: job_pb.Job, body: JobEnding) -> None:
+def settle(state: MarketState, job: pb.Job, body: JobEnding) -> None:
     """Record a finished job's ledger postings on the job, and add its pay to the courier's earnings."""
     journal.settle(job, body.postings)
     job.holds_expenses = holds_expenses(body)

@@ -53,16 +53,13 @@ from dispatcher.pricing.plugins import PricingProblem, reprice
 from dispatcher.pricing.prices import price_job, prorate_fare, set_agreed_fare
 from dispatcher.pricing.tariffs import NO_SURCHARGES, Surcharges, find_tariff
 from geo.positions.cells import cell_at
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
+from gig.v1 import pb
 
-_ACTOR_NAMES = {job_pb.ACTOR_CLIENT: "the client", job_pb.ACTOR_OPERATOR: "an operator"}
+_ACTOR_NAMES = {pb.ACTOR_CLIENT: "the client", pb.ACTOR_OPERATOR: "an operator"}
 
 
-@decides(QuoteJobRequest)
-def quote(state: MarketState, request: QuoteJobRequest, context: Context) -> str:
+@decides(pb.QuoteJobRequest)
+def quote(state: MarketState, request: pb.QuoteJobRequest, context: Context) -> str:
     """Price a job without placing it.
 
     Returns:
@@ -94,8 +91,8 @@ def quote(state: MarketState, request: QuoteJobRequest, context: Context) -> str
     return job.job_id
 
 
-@decides(PlaceJobRequest)
-def place(state: MarketState, request: PlaceJobRequest, context: Context) -> str:
+@decides(pb.PlaceJobRequest)
+def place(state: MarketState, request: pb.PlaceJobRequest, context: Context) -> str:
     """Place a job, either at the current price or at a previously quoted one.
 
     Returns:
@@ -124,11 +121,11 @@ def place_new(
     state: MarketState,
     job_id: str,
     client_id: str,
-    spec: job_pb.JobSpec,
+    spec: pb.JobSpec,
     drafts: Drafts,
     *,
     may_leave_map: bool = False,
-) -> job_pb.Job:
+) -> pb.Job:
     """Price and place a job without a quote, and return the job stored in the drafted JobPlaced event."""
     check_open_jobs(state, client_id, drafts)
 
@@ -145,13 +142,13 @@ def place_new(
     return job
 
 
-def _set_decision_ids(job: job_pb.Job, event: events_pb.Event, drafts: Drafts) -> None:
+def _set_decision_ids(job: pb.Job, event: pb.Event, drafts: Drafts) -> None:
     job.price_decision_id = drafts.new_id("price", event)
     if job.HasField("surge"):
         job.surge_decision_id = drafts.new_id("surge", event)
 
 
-def _accept_quote(state: MarketState, request: PlaceJobRequest, context: Context) -> job_pb.Job:
+def _accept_quote(state: MarketState, request: pb.PlaceJobRequest, context: Context) -> pb.Job:
     """Place a quoted job at its quoted price and promised time, provided that the market can still accept it."""
     now_us = context.now_us
     if request.quote_id not in state.jobs:
@@ -176,7 +173,7 @@ def _accept_quote(state: MarketState, request: PlaceJobRequest, context: Context
     return job
 
 
-def place_again(state: MarketState, expired_job: job_pb.Job, delay_us: int, now_us: int, drafts: Drafts) -> None:
+def place_again(state: MarketState, expired_job: pb.Job, delay_us: int, now_us: int, drafts: Drafts) -> None:
     """Requeue an expired job at its original price, with a new promise and its time windows shifted by ``delay_us``.
 
     Raises:
@@ -221,7 +218,7 @@ def _get_next_number(state: MarketState, drafts: Drafts) -> int:
     return max([state.last_job_number, *drafted_numbers]) + 1
 
 
-def _mark_placed(state: MarketState, job: job_pb.Job, now_us: int) -> None:
+def _mark_placed(state: MarketState, job: pb.Job, now_us: int) -> None:
     """Set a job's promised time and its initial state, which is either queued or scheduled."""
     set_time(job.place_time, now_us)
     promise_us = compute_promise_us(job, state.job_rules)
@@ -239,8 +236,8 @@ def _mark_placed(state: MarketState, job: job_pb.Job, now_us: int) -> None:
         set_time(job.reservation.next_time, next_search_us)
 
 
-@decides(CancelJobRequest)
-def cancel(state: MarketState, request: CancelJobRequest, context: Context) -> str:
+@decides(pb.CancelJobRequest)
+def cancel(state: MarketState, request: pb.CancelJobRequest, context: Context) -> str:
     """Cancel a job at the client's request, assigning fault and any fee according to the policy.
 
     Returns:
@@ -257,15 +254,15 @@ def cancel(state: MarketState, request: CancelJobRequest, context: Context) -> s
 
     finding = judge_cancellation(state, job, now_us)
     draft_cancellation(
-        state, job, by=job_pb.ACTOR_CLIENT, reason=request.reason, finding=finding, now_us=now_us, drafts=context
+        state, job, by=pb.ACTOR_CLIENT, reason=request.reason, finding=finding, now_us=now_us, drafts=context
     )
     return job.job_id
 
 
 def draft_cancellation(
     state: MarketState,
-    job: job_pb.Job,
-    by: job_pb.Actor.ValueType,
+    job: pb.Job,
+    by: pb.Actor.ValueType,
     reason: str,
     finding: cancellation.Finding,
     now_us: int,
@@ -277,15 +274,13 @@ def draft_cancellation(
             drafts.add(offer_answered=build_withdrawal(offer, f"{_ACTOR_NAMES[by]} cancelled"))
 
     fee = build_late_fee(state, job, by, finding.fault, now_us)
-    end_reservation_or_offer(
-        state, job, events_pb.RESERVATION_END_CANCELLED, f"{_ACTOR_NAMES[by]} cancelled", drafts, fee
-    )
+    end_reservation_or_offer(state, job, pb.RESERVATION_END_CANCELLED, f"{_ACTOR_NAMES[by]} cancelled", drafts, fee)
 
     policy = state.get_job_policy(job)
     has_courier = job.state in lifecycle.HELD
     row = cancellation.find_terms(policy.cancellations, job, by, finding)
     event = drafts.add(
-        job_cancelled=events_pb.JobCancelled(
+        job_cancelled=pb.JobCancelled(
             job_id=job.job_id,
             by=by,
             reason=reason,
@@ -304,17 +299,15 @@ def draft_cancellation(
         end_closing_shift(state, job.courier_id, event.job_cancelled.postings, now_us, drafts)
 
 
-def draft_failure(
-    state: MarketState, job: job_pb.Job, failed: events_pb.JobFailed, drafts: Drafts
-) -> events_pb.JobFailed:
+def draft_failure(state: MarketState, job: pb.Job, failed: pb.JobFailed, drafts: Drafts) -> pb.JobFailed:
     """Draft a JobFailed event from ``failed``, add its ledger postings and return it.
 
     The courier is paid in full. The client is charged up to the last stop reached, and can contest the charge. They pay
     at least the cancellation fee if they are at fault, or if a courier's report ends the job while a return trip is due
     at their expense. Any cash that a rider has already paid counts as fare.
     """
-    is_ride = job.kind == types_pb.JOB_KIND_RIDE
-    is_failed_by_driver = is_ride and failed.by != job_pb.ACTOR_OPERATOR
+    is_ride = job.kind == pb.JOB_KIND_RIDE
+    is_failed_by_driver = is_ride and failed.by != pb.ACTOR_OPERATOR
     is_reached = was_reached(get_dropoff(job)) or (is_failed_by_driver and _is_driven(state, job, drafts.now_us))
     if job.follow_up.called_off_by or is_reached:  # the fare already matches the trip so far
         fare_lines = list(job.fare.lines)
@@ -322,7 +315,7 @@ def draft_failure(
         fare_lines = prorate_fare(job, measure_served_part(state, job))
 
     owes_return = job.HasField("follow_up") and any(stop.nobody_there for stop in job.stops)
-    if failed.fault == job_pb.FAULT_CLIENT or (owes_return and failed.by != job_pb.ACTOR_OPERATOR):
+    if failed.fault == pb.FAULT_CLIENT or (owes_return and failed.by != pb.ACTOR_OPERATOR):
         fee = cancellation.compute_call_off_fee(state.get_job_policy(job).cancellations, job)
         fee_line = cancellation.build_remaining_fee_line(
             fee, fare_lines, journal.CANCELLATION, state.policy.currency_code
@@ -333,9 +326,7 @@ def draft_failure(
     charged = sum(line.minor_units for line in fare_lines)
     cash_fare = compute_fare_paid(job) if is_ride else 0
     if cash_fare > charged:
-        fare_lines.append(
-            types_pb.PriceLine(kind=journal.BASE, minor_units=cash_fare - charged, why=journal.PAID_IN_CAR)
-        )
+        fare_lines.append(pb.PriceLine(kind=journal.BASE, minor_units=cash_fare - charged, why=journal.PAID_IN_CAR))
 
     failed.at_platform_cost = is_failed_by_driver and job.pay.total.minor_units > max(charged, cash_fare)
     failed.job_id = job.job_id
@@ -349,20 +340,18 @@ def draft_failure(
     return event.job_failed
 
 
-def _is_driven(state: MarketState, job: job_pb.Job, now_us: int) -> bool:
+def _is_driven(state: MarketState, job: pb.Job, now_us: int) -> bool:
     """Return whether the courier's GPS trail shows that they reached the drop-off."""
     if state.phones is None:
         return False
     return JobTrail(state, job, Odometer(state, job.courier_id, now_us), now_us).has_reached_last_stop()
 
 
-def _check_and_price(
-    state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us: int, *, may_leave_map: bool
-) -> None:
+def _check_and_price(state: MarketState, job: pb.Job, spec: pb.JobSpec, now_us: int, *, may_leave_map: bool) -> None:
     """Fill in a new job's trip, fare and pay. Raise InvalidField if it violates a zone, tariff or scheduling rule."""
     policy = state.policy
     fill_order(job, spec)
-    if spec.kind == types_pb.JOB_KIND_DELIVERY:
+    if spec.kind == pb.JOB_KIND_DELIVERY:
         job.goods = resolve_goods(state, job.client_id, spec)
     check_job(state, job, now_us, may_leave_map=may_leave_map)
     booked = find_booked_time(job.kind, job.stops[:])
@@ -398,7 +387,7 @@ def _check_and_price(
 
 
 def _build_pricing_problem(
-    state: MarketState, job: job_pb.Job, surge_percent: int, surcharges: Surcharges, now_us: int
+    state: MarketState, job: pb.Job, surge_percent: int, surcharges: Surcharges, now_us: int
 ) -> PricingProblem:
     """Build the pricing plugin's input for a new job."""
     places = tuple(get_route_points(job))
@@ -409,7 +398,7 @@ def _build_pricing_problem(
     return PricingProblem(
         job_id=job.job_id,
         client_id=job.client_id,
-        kind=value_name(types_pb.JobKind, job.kind),
+        kind=value_name(pb.JobKind, job.kind),
         time=datetime.fromtimestamp(now_us / SECOND, state.time_zone),
         places=places,
         metres=job.trip_distance_metres,

@@ -33,15 +33,13 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from geo.units import Bools
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 
-Report = events_pb.JobPickedUp | events_pb.StopReported
+Report = pb.JobPickedUp | pb.StopReported
 
 
-@decides(courier_pb.ChooseNextStopRequest)
-def choose_next_stop(state: MarketState, request: courier_pb.ChooseNextStopRequest, context: Context) -> str:
+@decides(pb.ChooseNextStopRequest)
+def choose_next_stop(state: MarketState, request: pb.ChooseNextStopRequest, context: Context) -> str:
     """Move each given job's next stop to the front of the plan. Delays are allowed, but overloading is not."""
     courier_id = request.courier_id
     jobs = [get_held_job(state, job_id, courier_id) for job_id in request.job_ids]
@@ -57,7 +55,7 @@ def choose_next_stop(state: MarketState, request: courier_pb.ChooseNextStopReque
         raise _build_capacity_error(job)
 
     stops = [to_plan_stop(to_stop_key(stop)) for stop in plan.stops]
-    context.add(stop_chosen=events_pb.StopChosen(job_id=job.job_id, courier_id=courier_id, plan=stops))
+    context.add(stop_chosen=pb.StopChosen(job_id=job.job_id, courier_id=courier_id, plan=stops))
     return courier_id
 
 
@@ -73,18 +71,18 @@ def keep_plan_valid(
     """
     courier = state.couriers[report.courier_id]
     old_job = state.jobs[report.job_id]
-    if isinstance(report, events_pb.StopReported):
+    if isinstance(report, pb.StopReported):
         stop_id = report.stop
         step = report.step
     else:
         stop_id = old_job.stops[FIRST].stop_id
-        step = courier_pb.PROGRESS_STEP_PICKED_UP
-    if step == courier_pb.PROGRESS_STEP_ARRIVED or courier.state == courier_pb.COURIER_STATE_OFFLINE:
+        step = pb.PROGRESS_STEP_PICKED_UP
+    if step == pb.PROGRESS_STEP_ARRIVED or courier.state == pb.COURIER_STATE_OFFLINE:
         return
 
-    failed = step == courier_pb.PROGRESS_STEP_FAILED
+    failed = step == pb.PROGRESS_STEP_FAILED
     stop_states = [stop.state for job_id in courier.job_ids[:] for stop in state.jobs[job_id].stops[:]]
-    has_failed = failed or job_pb.STOP_STATE_FAILED in stop_states
+    has_failed = failed or pb.STOP_STATE_FAILED in stop_states
     is_next = courier.plan and (courier.plan[0].job_id, courier.plan[0].stop_id) == (old_job.job_id, stop_id)
     if is_next and not has_failed and not courier.offer_id:
         return
@@ -126,7 +124,7 @@ def keep_plan_valid(
             _release_for_capacity(state.jobs[job_id], drafts)
 
 
-def _copy_after_stop(old_job: job_pb.Job, stop_id: int, now_us: int, *, failed: bool) -> job_pb.Job:
+def _copy_after_stop(old_job: pb.Job, stop_id: int, now_us: int, *, failed: bool) -> pb.Job:
     """Return a copy of a job with a stop report applied."""
     job = copy_message(old_job)
     if stop_id == job.stops[LAST].stop_id:
@@ -163,8 +161,8 @@ def _find_jobs_without_room(problem: PlanProblem) -> set[str]:
     return left_out
 
 
-def _release_for_capacity(job: job_pb.Job, drafts: Drafts) -> None:
-    released = build_release_event(job, format_reason(NO_CAPACITY), job_pb.FAULT_NOBODY, NO_CAPACITY)
+def _release_for_capacity(job: pb.Job, drafts: Drafts) -> None:
+    released = build_release_event(job, format_reason(NO_CAPACITY), pb.FAULT_NOBODY, NO_CAPACITY)
     event = drafts.add(job_released=released)
     event.job_released.no_room = True
 
@@ -178,6 +176,6 @@ def _loads_too_much(before: PlanProblem, after: PlanProblem) -> bool:
     return bool((exceeds_capacity & has_risen).any())
 
 
-def _build_capacity_error(job: job_pb.Job) -> WrongState:
+def _build_capacity_error(job: pb.Job) -> WrongState:
     text = "the vehicle has no room for this load: report the unloading stops first, or report this one as FAILED"
     return WrongState("NO_ROOM", text, job_id=job.job_id)

@@ -77,13 +77,7 @@ from dispatcher.pricing import floors
 from dispatcher.pricing.cancellation import find_terms, judge_no_show, waive_fee
 from dispatcher.pricing.prices import METER, Waiting, add_waiting, build_waiting_line
 from geo.positions.presence import Sightings, find_first_possible_us
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import ReportProgressRequest
-from gig.v1.types_pb2 import Reason
+from gig.v1 import pb
 
 # The first and last stops have dedicated steps, but a report that specifies its stop can use the generic ones.
 _SPECIFIC_STEPS = {(FIRST, COMPLETED): PICKED_UP, (LAST, ARRIVED): ARRIVED_AT_LAST}
@@ -92,13 +86,13 @@ _SPECIFIC_STEPS = {(FIRST, COMPLETED): PICKED_UP, (LAST, ARRIVED): ARRIVED_AT_LA
 class Report(NamedTuple):
     """A reported step and the stop it refers to. FAILED at the pickup or drop-off applies to the whole job."""
 
-    step: courier_pb.ProgressStep.ValueType
-    stop: job_pb.JobStop
+    step: pb.ProgressStep.ValueType
+    stop: pb.JobStop
     visit: Visit
-    progress: courier_pb.Progress
+    progress: pb.Progress
 
 
-def read_report(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, field: str = "progress") -> Report:
+def read_report(state: MarketState, job: pb.Job, progress: pb.Progress, field: str = "progress") -> Report:
     """Validate a progress report and resolve the stop that it refers to.
 
     Raises:
@@ -133,8 +127,8 @@ def read_report(state: MarketState, job: job_pb.Job, progress: courier_pb.Progre
     return Report(_SPECIFIC_STEPS.get((visit.rank, step), step), stop, visit, progress)
 
 
-@decides(ReportProgressRequest)
-def report_progress(state: MarketState, request: ReportProgressRequest, context: Context) -> str:
+@decides(pb.ReportProgressRequest)
+def report_progress(state: MarketState, request: pb.ReportProgressRequest, context: Context) -> str:
     """Apply a step reported by the courier, as of the time it actually happened.
 
     Returns:
@@ -177,10 +171,10 @@ def report_progress(state: MarketState, request: ReportProgressRequest, context:
 
     ends_shift = draft_consequences(state, position, at_us, now_us, context)
     if not ends_shift and job.courier_id in state.silent:
-        context.add(contact_regained=events_pb.ContactRegained(courier_id=job.courier_id))
+        context.add(contact_regained=pb.ContactRegained(courier_id=job.courier_id))
 
     if implausible_facts:
-        flag = transparency_pb.ProgressFlag(
+        flag = pb.ProgressFlag(
             courier_id=job.courier_id,
             job_id=job.job_id,
             step=report.step,
@@ -194,20 +188,20 @@ def report_progress(state: MarketState, request: ReportProgressRequest, context:
 
     courier = state.couriers[job.courier_id]
     if not ends_shift and 0 < courier.break_start_time.seconds <= at_us // SECOND:
-        draft_break(courier, events_pb.Occurred(reported_time=timestamp(at_us)), context, on_break=False)
+        draft_break(courier, pb.Occurred(reported_time=timestamp(at_us)), context, on_break=False)
     return job.job_id
 
 
 def draft_reported_cash(
     state: MarketState,
-    job: job_pb.Job,
+    job: pb.Job,
     report: Report,
     at_us: int,
     drafts: Drafts,
     field: str = "progress",
     *,
     is_timed: bool = True,
-) -> job_pb.Job:
+) -> pb.Job:
     """Draft cash events for the stops that a report ends, before the step can raise the fare. Return the updated job.
 
     See ``draft_step`` for ``is_timed``. A rider's extra cash covers waiting at the drop-off before it counts as a tip.
@@ -225,7 +219,7 @@ def draft_reported_cash(
     if not cash_report.cash.tip_minor_units:
         return job
 
-    ended_job = _add_last_wait(events_pb.JobCompleted(), state, job, report, at_us if is_timed else 0)
+    ended_job = _add_last_wait(pb.JobCompleted(), state, job, report, at_us if is_timed else 0)
     return draft_cash_tip(job, cash_report.cash.tip_minor_units, ended_job.fare.total.minor_units, drafts)
 
 
@@ -246,7 +240,7 @@ def draft_consequences(
 
 def draft_step(
     state: MarketState,
-    job: job_pb.Job,
+    job: pb.Job,
     report: Report,
     at_us: int,
     drafts: Context,
@@ -313,7 +307,7 @@ def draft_step(
         journal.fill_completion(completed.postings, job, job.courier_id, state.policy.tax_basis_points, top_up)
 
 
-def _fails_at_door(job: job_pb.Job, report: Report, context: Context) -> bool:
+def _fails_at_door(job: pb.Job, report: Report, context: Context) -> bool:
     """Return whether a FAILED report is a failed attempt at the last stop, as opposed to abandoning the job."""
     progress = report.progress
     if progress.nobody_there or progress.goods_left or open_stops(job) != [report.stop]:
@@ -322,11 +316,11 @@ def _fails_at_door(job: job_pb.Job, report: Report, context: Context) -> bool:
     return bool(progress.stop) or report.stop.HasField("arrive_time") or is_seen_at(job, report.stop, context)
 
 
-def _draft_return(state: MarketState, job: job_pb.Job, drafts: Drafts) -> events_pb.JobFailed:
+def _draft_return(state: MarketState, job: pb.Job, drafts: Drafts) -> pb.JobFailed:
     """Draft the JobFailed event for a job whose goods were returned. The job is billed as if it had been completed."""
-    failed = events_pb.JobFailed(
+    failed = pb.JobFailed(
         reason="the goods were returned",
-        fault=job.follow_up.fault or job_pb.FAULT_CLIENT,
+        fault=job.follow_up.fault or pb.FAULT_CLIENT,
         why=explain_return(job),
         policy_version=state.get_job_policy(job).version,
         returned=True,
@@ -339,8 +333,8 @@ def _draft_return(state: MarketState, job: job_pb.Job, drafts: Drafts) -> events
 def fill_waiting(
     event: Waiting,
     state: MarketState,
-    job: job_pb.Job,
-    stop: job_pb.JobStop,
+    job: pb.Job,
+    stop: pb.JobStop,
     visit: Visit,
     ended_us: int,
     absent_us: int = 0,
@@ -384,7 +378,7 @@ def fill_waiting(
     return bool(event.fare_waiting.minor_units or event.pay_waiting.minor_units)
 
 
-def _compute_priced_stay_end_us(state: MarketState, job: job_pb.Job, visit: Visit, from_us: int) -> int:
+def _compute_priced_stay_end_us(state: MarketState, job: pb.Job, visit: Visit, from_us: int) -> int:
     """Return the time until which a stay starting at ``from_us`` is already covered by the trip price.
 
     The price covers the stop's service time and all waits for windows after pickup, wherever the courier spends them.
@@ -399,7 +393,7 @@ def _compute_priced_stay_end_us(state: MarketState, job: job_pb.Job, visit: Visi
     return max(served_us, stop_times.left_us + waits_us) if waits_us else served_us
 
 
-def _add_last_wait(event: Waiting, state: MarketState, job: job_pb.Job, report: Report, ended_us: int) -> job_pb.Job:
+def _add_last_wait(event: Waiting, state: MarketState, job: pb.Job, report: Report, ended_us: int) -> pb.Job:
     """Set the event's waiting lines for the last stop, and return the job including them (a copy, if it changed)."""
     if fill_waiting(event, state, job, report.stop, report.visit, ended_us):
         job = copy_message(job)
@@ -407,7 +401,7 @@ def _add_last_wait(event: Waiting, state: MarketState, job: job_pb.Job, report: 
     return job
 
 
-def compute_free_wait_end_us(state: MarketState, job: job_pb.Job) -> int:
+def compute_free_wait_end_us(state: MarketState, job: pb.Job) -> int:
     """Return when free waiting at the pickup ends, or 0 if it is unlimited.
 
     After this time, either the client is charged for waiting or the courier can report a no-show.
@@ -423,20 +417,18 @@ def compute_free_wait_end_us(state: MarketState, job: job_pb.Job) -> int:
     return min(filter(None, ends_us), default=0)
 
 
-def compute_no_show_us(state: MarketState, job: job_pb.Job) -> int:
+def compute_no_show_us(state: MarketState, job: pb.Job) -> int:
     """Return the earliest time at which the courier can report a no-show, or 0 if the policy has no no-show rule."""
     rules = state.get_job_policy(job).jobs
     return _get_no_show_start_us(job) + duration_us(rules.no_show_after) if rules.HasField("no_show_after") else 0
 
 
-def _get_no_show_start_us(job: job_pb.Job) -> int:
+def _get_no_show_start_us(job: pb.Job) -> int:
     """Return when waiting at the pickup starts to count towards a no-show."""
     return max(timestamp_us(job.stops[FIRST].arrive_time), ready_us(job), get_client_wait_start_us(job))
 
 
-def _build_no_show(
-    state: MarketState, job: job_pb.Job, reason: str, at_us: int, *, is_vouched: bool
-) -> events_pb.JobCancelled:
+def _build_no_show(state: MarketState, job: pb.Job, reason: str, at_us: int, *, is_vouched: bool) -> pb.JobCancelled:
     """Build the cancellation event for a no-show. Raise WrongState if it is too early or the policy has no rule.
 
     A rider pays only if GPS shows the driver at the pickup for the required time, or if an operator vouches for it.
@@ -454,15 +446,15 @@ def _build_no_show(
 
     booked_us = state.patience[job.job_id].until_us if job.is_booking else None
     finding = judge_no_show(job, waited_us, policy.jobs, at_us, booked_us)
-    if finding.fault == job_pb.FAULT_CLIENT and not is_vouched:
+    if finding.fault == pb.FAULT_CLIENT and not is_vouched:
         finding = judge_no_show(confirm_arrival(state, job, at_us), waited_us, policy.jobs, at_us, booked_us)
         if measure_pickup_absence_us(state, job, at_us, _get_no_show_start_us(job)) > -remaining_us:
             finding = waive_fee(finding)
 
-    row = find_terms(policy.cancellations, job, job_pb.ACTOR_COURIER, finding)
-    return events_pb.JobCancelled(
+    row = find_terms(policy.cancellations, job, pb.ACTOR_COURIER, finding)
+    return pb.JobCancelled(
         job_id=job.job_id,
-        by=job_pb.ACTOR_COURIER,
+        by=pb.ACTOR_COURIER,
         reason=reason or "the client did not come",
         postings=build_cancellation_postings(state, job, row, at_us),
         fault=finding.fault,
@@ -473,7 +465,7 @@ def _build_no_show(
     )
 
 
-def compute_job_top_up(state: MarketState, job: job_pb.Job, at_us: int) -> types_pb.PriceLine | None:
+def compute_job_top_up(state: MarketState, job: pb.Job, at_us: int) -> pb.PriceLine | None:
     """Return the pay floor top-up for the courier's part of a job ending at ``at_us``, or None if none is due.
 
     The highest floor of any policy in force since the job was priced applies.
@@ -494,7 +486,7 @@ def compute_job_top_up(state: MarketState, job: job_pb.Job, at_us: int) -> types
 
 
 def _give_up(
-    state: MarketState, job: job_pb.Job, report: Report, at_us: int, waited_until_us: int, drafts: Context
+    state: MarketState, job: pb.Job, report: Report, at_us: int, waited_until_us: int, drafts: Context
 ) -> None:
     """Draft the events for a courier giving up a job.
 
@@ -504,9 +496,9 @@ def _give_up(
     reason = report.progress.reason
     if job.state != lifecycle.PICKED_UP:
         check_reason(state.couriers[job.courier_id].hourly_wage, "progress.reason", reason)
-        why = Reason(code=types_pb.REASON_CODE_GAVE_UP)
+        why = pb.Reason(code=pb.REASON_CODE_GAVE_UP)
         drafts.add(
-            job_released=build_release_event(job, reason or "the courier gave up the job", job_pb.FAULT_COURIER, why)
+            job_released=build_release_event(job, reason or "the courier gave up the job", pb.FAULT_COURIER, why)
         )
         return
 
@@ -516,10 +508,10 @@ def _give_up(
         return
 
     shortened_job = price_without_follow_ups(state, job, at_us, drafts)
-    failed = events_pb.JobFailed(
+    failed = pb.JobFailed(
         reason=reason,
-        fault=job.follow_up.fault or job_pb.FAULT_NOBODY,
-        why=Reason(code=types_pb.REASON_CODE_NOT_COMPLETED),
+        fault=job.follow_up.fault or pb.FAULT_NOBODY,
+        why=pb.Reason(code=pb.REASON_CODE_NOT_COMPLETED),
         goods_left=has_goods,
         nobody_there=report.progress.nobody_there,
         fare=shortened_job.fare if shortened_job else None,
@@ -530,10 +522,10 @@ def _give_up(
     draft_failure(state, shortened_job or job, failed, drafts)
 
 
-def _keep_goods(state: MarketState, job: job_pb.Job, reason: str, at_us: int, context: Context) -> None:
+def _keep_goods(state: MarketState, job: pb.Job, reason: str, at_us: int, context: Context) -> None:
     """Record that the courier cannot deliver the goods on board, add a return if possible, and alert the desk."""
-    if not call_off(state, job, by=lifecycle.COURIER, fault=job_pb.FAULT_NOBODY, at_us=at_us, context=context):
-        context.add(stop_changed=events_pb.StopChanged(job=job, plan=state.couriers[job.courier_id].plan))
+    if not call_off(state, job, by=lifecycle.COURIER, fault=pb.FAULT_NOBODY, at_us=at_us, context=context):
+        context.add(stop_changed=pb.StopChanged(job=job, plan=state.couriers[job.courier_id].plan))
 
     body = context.events[-1].stop_changed
     body.gives_up = True
@@ -543,7 +535,7 @@ def _keep_goods(state: MarketState, job: job_pb.Job, reason: str, at_us: int, co
 # --- Intermediate stops
 
 
-def _report_stop(state: MarketState, job: job_pb.Job, report: Report, waited_until_us: int, drafts: Drafts) -> None:
+def _report_stop(state: MarketState, job: pb.Job, report: Report, waited_until_us: int, drafts: Drafts) -> None:
     """Draft the event for an intermediate stop. Stops must be reported in order.
 
     A failed stop does not end the job or reduce the fare or pay.
@@ -565,15 +557,15 @@ def _report_stop(state: MarketState, job: job_pb.Job, report: Report, waited_unt
         fill_waiting(reported, state, job, report.stop, report.visit, waited_until_us)
 
 
-def _draft_report(job: job_pb.Job, report: Report, drafts: Drafts) -> events_pb.StopReported:
+def _draft_report(job: pb.Job, report: Report, drafts: Drafts) -> pb.StopReported:
     """Draft a StopReported event for a stop after the pickup. Raise WrongState for a duplicate arrival."""
     if report.step not in (COMPLETED, FAILED) and report.stop.HasField("arrive_time"):
         raise WrongState("STOP_REPORTED", f"{format_stop_name(report.stop)} was already reached", job_id=job.job_id)
     return drafts.add(stop_reported=_build_stop_event(job, report)).stop_reported
 
 
-def _build_stop_event(job: job_pb.Job, report: Report) -> events_pb.StopReported:
-    return events_pb.StopReported(
+def _build_stop_event(job: pb.Job, report: Report) -> pb.StopReported:
+    return pb.StopReported(
         job_id=job.job_id,
         courier_id=job.courier_id,
         stop=report.stop.stop_id,
@@ -584,14 +576,14 @@ def _build_stop_event(job: job_pb.Job, report: Report) -> events_pb.StopReported
     )
 
 
-def _check_proofs(state: MarketState, job: job_pb.Job, report: Report) -> None:
+def _check_proofs(state: MarketState, job: pb.Job, report: Report) -> None:
     """Raise WrongState if an otherwise valid step is missing a required code, photo or signature.
 
     Apps may skip reporting ordered stops that do not require proof.
     """
     if report.visit.rank == LAST and (report.step != FAILED or report.progress.nobody_there):
         for stop in job.stops[1:LAST]:
-            if (stop.proof or stop.purpose == SECOND_ATTEMPT) and stop.state == job_pb.STOP_STATE_OPEN:
+            if (stop.proof or stop.purpose == SECOND_ATTEMPT) and stop.state == pb.STOP_STATE_OPEN:
                 problem = "requires proof" if stop.proof else "is a second attempt"
                 text = f"stop {stop.stop_id} {problem}: report it as COMPLETED or FAILED before you complete the job"
                 raise WrongState("STOP_OPEN", text, job_id=job.job_id)
@@ -603,9 +595,7 @@ def _check_proofs(state: MarketState, job: job_pb.Job, report: Report) -> None:
 # --- Step timing
 
 
-def compute_occurrence(
-    state: MarketState, job: job_pb.Job, report: Report, context: Context
-) -> events_pb.Occurred | None:
+def compute_occurrence(state: MarketState, job: pb.Job, report: Report, context: Context) -> pb.Occurred | None:
     """Return when a step happened, or None if the device did not report a time.
 
     The reported time is corrected for the device's clock offset, then clamped. It can be no earlier than the policy,
@@ -617,12 +607,12 @@ def compute_occurrence(
 
     now_us = context.now_us
     offset_us = context.live.clock_offset_us(job.courier_id)
-    occurred = events_pb.Occurred(reported_time=progress.occurred_time, clock_offset=duration(offset_us))
+    occurred = pb.Occurred(reported_time=progress.occurred_time, clock_offset=duration(offset_us))
     at_us = timestamp_us(progress.occurred_time) + offset_us
 
     for bound, earliest_us in (
-        (events_pb.OCCURRED_BOUND_POLICY, now_us - LATE_REPORT_US),
-        (events_pb.OCCURRED_BOUND_ORDER, get_previous_step_us(job)),
+        (pb.OCCURRED_BOUND_POLICY, now_us - LATE_REPORT_US),
+        (pb.OCCURRED_BOUND_ORDER, get_previous_step_us(job)),
     ):
         if at_us < earliest_us:
             at_us = earliest_us
@@ -633,25 +623,25 @@ def compute_occurrence(
         possible_us = find_first_possible_us(sightings, *report.visit.point, at_us, now_us, build_reach(state.policy))
         if possible_us > at_us:
             at_us = possible_us
-            occurred.bound = events_pb.OCCURRED_BOUND_POSITIONS
+            occurred.bound = pb.OCCURRED_BOUND_POSITIONS
 
     if at_us > now_us:
         at_us = now_us
-        occurred.bound = events_pb.OCCURRED_BOUND_RECEPTION
+        occurred.bound = pb.OCCURRED_BOUND_RECEPTION
 
     occurred.time.CopyFrom(timestamp(at_us))
     return occurred
 
 
-def get_previous_step_us(job: job_pb.Job) -> int:
+def get_previous_step_us(job: pb.Job) -> int:
     """Return the time of the job's most recent step."""
     reported_us = (max(timestamp_us(stop.arrive_time), timestamp_us(stop.end_time)) for stop in job.stops)
     return max(timestamp_us(extract_courier_part(job).assign_time), *reported_us)
 
 
-def _with_last_stop(sightings: Sightings, job: job_pb.Job) -> Sightings:
+def _with_last_stop(sightings: Sightings, job: pb.Job) -> Sightings:
     """Add the job's last served stop to the sightings, because the courier needs time to travel from there."""
     for stop in reversed(job.stops):
-        if stop.state == job_pb.STOP_STATE_SERVED:
+        if stop.state == pb.STOP_STATE_SERVED:
             return sightings.with_position(timestamp_us(stop.end_time), *to_point(stop.place.position))
     return sightings

@@ -14,8 +14,7 @@ from dispatcher.market.shared.job_checks import get_job_or_past, get_picked_up_j
 from dispatcher.market.shared.late_work import find_courier_work
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 
 # --- One-time codes
 #
@@ -26,9 +25,9 @@ CODE_DIGITS = 6
 WRONG_CODE = "WRONG_CODE"
 
 
-def compute_stop_code(state: MarketState, job: job_pb.Job, stop: job_pb.JobStop) -> str:
+def compute_stop_code(state: MarketState, job: pb.Job, stop: pb.JobStop) -> str:
     """Return the code required at a stop, or an empty string if no code is currently needed."""
-    if stop.proof != job_pb.PROOF_KIND_CODE or stop.state != job_pb.STOP_STATE_OPEN or job.state == lifecycle.QUOTED:
+    if stop.proof != pb.PROOF_KIND_CODE or stop.state != pb.STOP_STATE_OPEN or job.state == lifecycle.QUOTED:
         return ""
 
     seed = stop.code_seed or str(stop.stop_id)
@@ -63,20 +62,20 @@ def add_proof(state: MarketState, request: commands.AddProof, context: Context) 
     if sum(other.stop == proof.stop for other in job.proofs) >= max_proofs:
         raise WrongState("PROOFS_FULL", f"you cannot add more files once a stop has {max_proofs}", job_id=job.job_id)
 
-    event = context.add(proof_added=events_pb.ProofAdded(job_id=job.job_id, courier_id=request.courier_id, proof=proof))
+    event = context.add(proof_added=pb.ProofAdded(job_id=job.job_id, courier_id=request.courier_id, proof=proof))
     event.proof_added.proof.add_time.CopyFrom(timestamp(context.now_us))
     if job.job_id not in state.jobs:
         event.proof_added.job.CopyFrom(job)
-        event.proof_added.job.MergeFrom(job_pb.Job(proofs=[event.proof_added.proof], sequence=event.sequence))
+        event.proof_added.job.MergeFrom(pb.Job(proofs=[event.proof_added.proof], sequence=event.sequence))
     return job.job_id
 
 
-def check_proof(state: MarketState, job: job_pb.Job, stop: job_pb.JobStop, code: str) -> None:
+def check_proof(state: MarketState, job: pb.Job, stop: pb.JobStop, code: str) -> None:
     """Raise WrongState if the proof required to complete an open stop is missing or incorrect."""
     required_kind = stop.proof
     name = format_stop_name(stop)
 
-    if required_kind == job_pb.PROOF_KIND_CODE:
+    if required_kind == pb.PROOF_KIND_CODE:
         if not code:
             location = name if stop.purpose == BETWEEN else f"the {name}"
             text = f"this job requires the {name} code: ask for it at {location}, and send it in the code field"
@@ -85,7 +84,7 @@ def check_proof(state: MarketState, job: job_pb.Job, stop: job_pb.JobStop, code:
             text = f"incorrect {name} code for job {job.job_id!r}: ask for the code again"
             raise WrongState(WRONG_CODE, text, job_id=job.job_id)
     elif required_kind and all((proof.kind, proof.stop) != (required_kind, stop.stop_id) for proof in job.proofs):
-        kind = format_choice(job_pb.ProofKind, required_kind)
+        kind = format_choice(pb.ProofKind, required_kind)
         subject = name if stop.purpose == BETWEEN else "this job"
         text = f"{subject} needs a {kind} as proof of delivery: call AddProof, then report COMPLETED again"
         raise WrongState("PROOF_REQUIRED", text, job_id=job.job_id, kind=kind)

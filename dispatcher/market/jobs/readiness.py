@@ -20,16 +20,14 @@ from dispatcher.market.job_model.stops import (
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.rules import Context, decides
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import ReportReadyRequest
+from gig.v1 import pb
 
 # The furthest a report can move the pickup. Anything more needs a job change, with repricing and the courier's consent.
 MAX_PICKUP_SHIFT_US = 3600 * SECOND
 
 
-@decides(ReportReadyRequest)
-def report_ready(state: MarketState, request: ReportReadyRequest, context: Context) -> str:
+@decides(pb.ReportReadyRequest)
+def report_ready(state: MarketState, request: pb.ReportReadyRequest, context: Context) -> str:
     """Record that the goods are ready, or when they will be. Prices, the promise and the assignment are unaffected."""
     now_us = context.now_us
     job = state.job(request.job_id)
@@ -42,7 +40,7 @@ def report_ready(state: MarketState, request: ReportReadyRequest, context: Conte
 
     if request.reporter_id != owners.get(role):
         raise NotYours("NOT_YOUR_JOB", f"job {job.job_id!r} belongs to another {role}", job_id=job.job_id)
-    if job.kind != types_pb.JOB_KIND_DELIVERY:
+    if job.kind != pb.JOB_KIND_DELIVERY:
         raise WrongState("JOB_KIND", "only deliveries have a ready time: use QuoteChange for a ride", job_id=job.job_id)
     if job.state not in lifecycle.UNASSIGNED | lifecycle.HELD or job.state == lifecycle.PICKED_UP:
         text = (
@@ -76,7 +74,7 @@ def report_ready(state: MarketState, request: ReportReadyRequest, context: Conte
     return job.job_id
 
 
-def _find_new_order(state: MarketState, job: job_pb.Job, at_us: int, now_us: int) -> list[StopKey]:
+def _find_new_order(state: MarketState, job: pb.Job, at_us: int, now_us: int) -> list[StopKey]:
     """Return the courier's reordered stops for a new ready time of ``at_us``, or [] if the order is unchanged."""
     courier = state.couriers[job.courier_id]
     if len(courier.job_ids) == 1:

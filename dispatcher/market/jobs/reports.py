@@ -33,19 +33,14 @@ from dispatcher.market.state.rules import Context
 from dispatcher.policy.defaults import max_cash_minor_units
 from dispatcher.pricing.prices import TOP_UP
 from geo.travel.models import scalar_great_circle_m
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.events_pb2 import StopReport
-from gig.v1.snapshot_pb2 import InterruptedJob
+from gig.v1 import pb
 
-ARRIVED = courier_pb.PROGRESS_STEP_ARRIVED
-COMPLETED = courier_pb.PROGRESS_STEP_COMPLETED
-FAILED = courier_pb.PROGRESS_STEP_FAILED
-PICKED_UP = courier_pb.PROGRESS_STEP_PICKED_UP
-ARRIVED_AT_LAST = courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF
-NO_SHOW = courier_pb.PROGRESS_STEP_NO_SHOW
+ARRIVED = pb.PROGRESS_STEP_ARRIVED
+COMPLETED = pb.PROGRESS_STEP_COMPLETED
+FAILED = pb.PROGRESS_STEP_FAILED
+PICKED_UP = pb.PROGRESS_STEP_PICKED_UP
+ARRIVED_AT_LAST = pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF
+NO_SHOW = pb.PROGRESS_STEP_NO_SHOW
 STEPS_AT_FIRST = (ARRIVED, PICKED_UP, NO_SHOW)
 # Reporting one of these steps does not restore an interrupted job to the courier.
 GIVING_UP = (FAILED, NO_SHOW, *lifecycle.FOLLOW_UP_STEPS)
@@ -56,8 +51,8 @@ _GENERAL_STEPS = {PICKED_UP: COMPLETED, NO_SHOW: FAILED, ARRIVED_AT_LAST: ARRIVE
 
 
 def build_stop_report(
-    state: MarketState, job: job_pb.Job, courier_id: str, progress: courier_pb.Progress, at_us: int, field: str
-) -> StopReport:
+    state: MarketState, job: pb.Job, courier_id: str, progress: pb.Progress, at_us: int, field: str
+) -> pb.StopReport:
     """Build a StopReport, including cash, from a progress report. InvalidField paths are prefixed with ``field``."""
     stop = job.stops[FIRST if progress.step in STEPS_AT_FIRST else LAST]
     if progress.stop:
@@ -75,14 +70,12 @@ def build_stop_report(
 
     report.cash.minor_units = progress.cash_minor_units
     report.cash.reason = progress.cash_reason.strip()
-    if job.kind == types_pb.JOB_KIND_RIDE and progress.cash_minor_units > compute_due_at(job, stop):
+    if job.kind == pb.JOB_KIND_RIDE and progress.cash_minor_units > compute_due_at(job, stop):
         _fill_fare_and_tip(report, job, stop, progress)
     return report
 
 
-def _fill_fare_and_tip(
-    report: StopReport, job: job_pb.Job, stop: job_pb.JobStop, progress: courier_pb.Progress
-) -> None:
+def _fill_fare_and_tip(report: pb.StopReport, job: pb.Job, stop: pb.JobStop, progress: pb.Progress) -> None:
     """Apply a rider's cash to the fare, even if the ride was not a cash job. Any excess at the last stop is a tip."""
     report.pays_fare = not job.pays_cash
     if report.step != COMPLETED or stop.stop_id != job.stops[LAST].stop_id:
@@ -95,19 +88,19 @@ def _fill_fare_and_tip(
         report.cash.tip_minor_units = max(report.cash.minor_units - report.cash.due_minor_units, 0)
 
 
-def _is_shown(progress: courier_pb.Progress) -> bool:
+def _is_shown(progress: pb.Progress) -> bool:
     return progress.HasField("shown_cash_minor_units") and progress.cash_minor_units == progress.shown_cash_minor_units
 
 
 def _build_report_with_due_cash(
-    job: job_pb.Job, courier_id: str, stop: job_pb.JobStop, step: courier_pb.ProgressStep.ValueType, at_us: int
-) -> StopReport:
+    job: pb.Job, courier_id: str, stop: pb.JobStop, step: pb.ProgressStep.ValueType, at_us: int
+) -> pb.StopReport:
     due = compute_due_at(job, stop) if step == COMPLETED else 0
-    cash = job_pb.CashTaken(minor_units=due, due_minor_units=due)
-    return StopReport(courier_id=courier_id, stop=stop.stop_id, step=step, cash=cash, time=timestamp(at_us))
+    cash = pb.CashTaken(minor_units=due, due_minor_units=due)
+    return pb.StopReport(courier_id=courier_id, stop=stop.stop_id, step=step, cash=cash, time=timestamp(at_us))
 
 
-def build_skipped_reports(job: job_pb.Job, report: StopReport) -> list[StopReport]:
+def build_skipped_reports(job: pb.Job, report: pb.StopReport) -> list[pb.StopReport]:
     """Build the reports for earlier stops that are implied by a report for the last stop, since apps may skip them."""
     if report.stop != job.stops[LAST].stop_id:
         return []
@@ -115,24 +108,24 @@ def build_skipped_reports(job: job_pb.Job, report: StopReport) -> list[StopRepor
     return [
         _build_report_with_due_cash(job, report.courier_id, stop, COMPLETED, timestamp_us(report.time))
         for stop in job.stops[:LAST]
-        if stop.purpose != HANDOVER and stop.state in (job_pb.STOP_STATE_OPEN, job_pb.STOP_STATE_CANCELLED)
+        if stop.purpose != HANDOVER and stop.state in (pb.STOP_STATE_OPEN, pb.STOP_STATE_CANCELLED)
     ]
 
 
-def check_cash_reason(cash: job_pb.CashTaken, progress: courier_pb.Progress) -> None:
+def check_cash_reason(cash: pb.CashTaken, progress: pb.Progress) -> None:
     """Raise InvalidField if the courier knowingly reports an amount other than the one due without giving a reason."""
     if differs_from_due(cash) and not (_is_shown(progress) or cash.reason):
         text = f"is required, because {cash.due_minor_units} is due. If the app showed a different amount, send that"
         raise InvalidField("progress.cash_reason", f"{text} in shown_cash_minor_units", "REASON_REQUIRED")
 
 
-def draft_cash(job: job_pb.Job, reports: Iterable[StopReport], drafts: Drafts) -> job_pb.Job:
+def draft_cash(job: pb.Job, reports: Iterable[pb.StopReport], drafts: Drafts) -> pb.Job:
     """Draft a CashReported event for each stop with cash due or collected, and return an updated copy of the job."""
     job = copy_message(job)
     for report in reports:
         if report.cash.minor_units or report.cash.due_minor_units:
             postings = take_cash(job, report)
-            drafts.add(cash_reported=events_pb.CashReported(job_id=job.job_id, report=report, postings=postings))
+            drafts.add(cash_reported=pb.CashReported(job_id=job.job_id, report=report, postings=postings))
     return job
 
 
@@ -140,8 +133,8 @@ def draft_cash(job: job_pb.Job, reports: Iterable[StopReport], drafts: Drafts) -
 
 
 def attribute_report_to_dropoff(
-    job: job_pb.Job, progress: courier_pb.Progress, context: Context, clock_offset_us: int = 0
-) -> courier_pb.Progress:
+    job: pb.Job, progress: pb.Progress, context: Context, clock_offset_us: int = 0
+) -> pb.Progress:
     """Attribute a report with no stop to the drop-off if the sender seems unaware that the job was called off.
 
     Otherwise, the report would count as returning the goods, and the cash could be posted at both stops.
@@ -161,7 +154,7 @@ def attribute_report_to_dropoff(
     return named_progress
 
 
-def is_seen_at(job: job_pb.Job, stop: job_pb.JobStop, context: Context) -> bool:
+def is_seen_at(job: pb.Job, stop: pb.JobStop, context: Context) -> bool:
     """Return whether the courier's latest GPS fix is at the given stop."""
     position = context.live.seen(job.courier_id)
     if position is None:
@@ -172,7 +165,7 @@ def is_seen_at(job: job_pb.Job, stop: job_pb.JobStop, context: Context) -> bool:
 # --- Late reports
 
 
-def _replaces_cash(job: job_pb.Job, report: StopReport, progress: courier_pb.Progress) -> bool:
+def _replaces_cash(job: pb.Job, report: pb.StopReport, progress: pb.Progress) -> bool:
     """Return whether a completion report based on a different bill changes the job's recorded cash or tip."""
     taken = job.stops[LAST].cash_taken
     if report.step != COMPLETED or report.stop != job.stops[LAST].stop_id:
@@ -182,7 +175,7 @@ def _replaces_cash(job: job_pb.Job, report: StopReport, progress: courier_pb.Pro
     return (report.cash.minor_units, report.cash.tip_minor_units) != (taken.minor_units, taken.tip_minor_units)
 
 
-def _lowers_top_up(job: job_pb.Job, work: InterruptedJob, report: StopReport) -> bool:
+def _lowers_top_up(job: pb.Job, work: pb.InterruptedJob, report: pb.StopReport) -> bool:
     """Return whether the courier's first completion report predates the desk's end time, on which a top-up is based."""
     is_end = (report.stop, report.step) == (job.stops[LAST].stop_id, COMPLETED)
     is_first = not any(other.courier_id and other.step == COMPLETED for other in work.recorded)
@@ -190,7 +183,7 @@ def _lowers_top_up(job: job_pb.Job, work: InterruptedJob, report: StopReport) ->
     return is_end and is_first and has_top_up and timestamp_us(report.time) < timestamp_us(job.end_time)
 
 
-def adds_information(earlier: Iterable[StopReport], report: StopReport, progress: courier_pb.Progress) -> bool:
+def adds_information(earlier: Iterable[pb.StopReport], report: pb.StopReport, progress: pb.Progress) -> bool:
     """Return whether a report adds anything to the earlier ones: a new step at its stop or a different cash amount."""
     matches = [other for other in earlier if other.stop == report.stop and other.step in (report.step, COMPLETED)]
     if not matches:
@@ -198,7 +191,7 @@ def adds_information(earlier: Iterable[StopReport], report: StopReport, progress
     return progress.HasField("cash_minor_units") and report.cash.minor_units != matches[LAST].cash.minor_units
 
 
-def prepend_skipped_reports(job: job_pb.Job, work: InterruptedJob, report: StopReport) -> list[StopReport]:
+def prepend_skipped_reports(job: pb.Job, work: pb.InterruptedJob, report: pb.StopReport) -> list[pb.StopReport]:
     """Return a late report, preceded by the implied reports for any stops that the courier has not yet finished."""
     if report.step != COMPLETED:
         return [report]
@@ -208,7 +201,7 @@ def prepend_skipped_reports(job: job_pb.Job, work: InterruptedJob, report: StopR
     return [*implied_reports, report]
 
 
-def keep_late_report(state: MarketState, request: courier_pb.ReportProgressRequest, context: Context) -> bool:
+def keep_late_report(state: MarketState, request: pb.ReportProgressRequest, context: Context) -> bool:
     """Log a report for a job or stop that the courier no longer has, and return whether it is pending operator review.
 
     Return False if the job was never assigned to the courier or the report is a duplicate. A report without cash is
@@ -239,7 +232,7 @@ def keep_late_report(state: MarketState, request: courier_pb.ReportProgressReque
     if job.job_id in state.couriers[courier_id].job_ids:
         stop = get_stop(job, report.stop)
         needs_operator = stop.is_chosen or job.follow_up.called_off_by == lifecycle.OPERATOR
-        is_work = stop.state == job_pb.STOP_STATE_REMOVED or (needs_operator and report.step == COMPLETED)
+        is_work = stop.state == pb.STOP_STATE_REMOVED or (needs_operator and report.step == COMPLETED)
     else:
         is_work = bool(work.recorded or work.waiting) or progress.step not in GIVING_UP
 

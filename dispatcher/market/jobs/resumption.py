@@ -25,14 +25,10 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context
 from dispatcher.market.travel.plans import count_urgent_jobs
 from geo.units import to_e7
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1.courier_service_pb2 import ReportProgressRequest
+from gig.v1 import pb
 
 
-def prepare_report(state: MarketState, request: ReportProgressRequest, context: Context) -> None:
+def prepare_report(state: MarketState, request: pb.ReportProgressRequest, context: Context) -> None:
     """Draft the next step, if any, in restoring an interrupted job to the courier who is reporting on it."""
     interrupted = state.incidents.interrupted.get((request.progress.job_id, request.courier_id))
     if interrupted is not None and request.progress.step not in GIVING_UP:
@@ -41,8 +37,8 @@ def prepare_report(state: MarketState, request: ReportProgressRequest, context: 
 
 def return_job(
     state: MarketState,
-    interrupted: snapshot_pb.InterruptedJob,
-    request: ReportProgressRequest,
+    interrupted: pb.InterruptedJob,
+    request: pb.ReportProgressRequest,
     position: commands.PositionUpdate | None,
     context: Context,
 ) -> None:
@@ -56,7 +52,7 @@ def return_job(
     if job is None or not can_return(state, job, interrupted, now_us):
         return
 
-    if courier.state == courier_pb.COURIER_STATE_OFFLINE:
+    if courier.state == pb.COURIER_STATE_OFFLINE:
         _continue_shift(state, courier, job, interrupted, position, context)
     elif job.state == lifecycle.EXPIRED:
         context.add(job_queued=build_requeue_event(job))
@@ -69,7 +65,7 @@ def return_job(
                 _imply_pickup(state, job, interrupted, request.progress, context)
 
 
-def can_return(state: MarketState, job: job_pb.Job, interrupted: snapshot_pb.InterruptedJob, now_us: int) -> bool:
+def can_return(state: MarketState, job: pb.Job, interrupted: pb.InterruptedJob, now_us: int) -> bool:
     """Return whether the job is still available, its trip is unchanged and the courier is eligible to take it."""
     courier_id = interrupted.courier_id
     job_count = count_urgent_jobs(state, [*state.couriers[courier_id].job_ids, job.job_id])
@@ -87,9 +83,9 @@ def can_return(state: MarketState, job: job_pb.Job, interrupted: snapshot_pb.Int
 
 def _continue_shift(
     state: MarketState,
-    courier: courier_pb.Courier,
-    job: job_pb.Job,
-    interrupted: snapshot_pb.InterruptedJob,
+    courier: pb.Courier,
+    job: pb.Job,
+    interrupted: pb.InterruptedJob,
     position: commands.PositionUpdate | None,
     drafts: Drafts,
 ) -> None:
@@ -98,7 +94,7 @@ def _continue_shift(
         pickup = to_point(job.stops[FIRST].place.position)
         position = commands.PositionUpdate(*pickup, timestamp_us(interrupted.assign_time))
 
-    online = events_pb.CourierOnline(
+    online = pb.CourierOnline(
         courier_id=courier.courier_id,
         courier_number=state.courier_index[courier.courier_id],
         profile=courier.profile,
@@ -114,9 +110,9 @@ def _continue_shift(
 
 def _give_back(
     state: MarketState,
-    job: job_pb.Job,
-    interrupted: snapshot_pb.InterruptedJob,
-    plan: list[job_pb.PlanStop],
+    job: pb.Job,
+    interrupted: pb.InterruptedJob,
+    plan: list[pb.PlanStop],
     now_us: int,
     drafts: Drafts,
 ) -> None:
@@ -143,22 +139,20 @@ def _give_back(
     accept(state, offer, "the courier reported work on the job", now_us, drafts)
 
 
-def _repeat_arrival(interrupted: snapshot_pb.InterruptedJob, progress: courier_pb.Progress, drafts: Drafts) -> None:
+def _repeat_arrival(interrupted: pb.InterruptedJob, progress: pb.Progress, drafts: Drafts) -> None:
     """Restore the arrival at the pickup, unless the report has no time: the outage would then be paid as waiting."""
-    is_arrival = progress.step == courier_pb.PROGRESS_STEP_ARRIVED and progress.stop in (0, PICKUP_ID)
+    is_arrival = progress.step == pb.PROGRESS_STEP_ARRIVED and progress.stop in (0, PICKUP_ID)
     if interrupted.HasField("arrive_time") and progress.HasField("occurred_time") and not is_arrival:
-        occurred = events_pb.Occurred(time=interrupted.arrive_time, reported_time=interrupted.arrive_time)
-        arrived = events_pb.CourierArrived(
-            job_id=interrupted.job_id, courier_id=interrupted.courier_id, occurred=occurred
-        )
+        occurred = pb.Occurred(time=interrupted.arrive_time, reported_time=interrupted.arrive_time)
+        arrived = pb.CourierArrived(job_id=interrupted.job_id, courier_id=interrupted.courier_id, occurred=occurred)
         drafts.add(courier_arrived=arrived)
 
 
 def _imply_pickup(
     state: MarketState,
-    job: job_pb.Job,
-    interrupted: snapshot_pb.InterruptedJob,
-    progress: courier_pb.Progress,
+    job: pb.Job,
+    interrupted: pb.InterruptedJob,
+    progress: pb.Progress,
     context: Context,
 ) -> None:
     """Draft the pickup if the report is for a later stop, assuming that the pickup report was lost while offline.
@@ -172,7 +166,7 @@ def _imply_pickup(
     later_step = compute_occurrence(state, job, report, context)
     at_us = context.now_us if later_step is None else timestamp_us(later_step.time)
     earliest_us = max(timestamp_us(interrupted.assign_time), timestamp_us(interrupted.arrive_time))
-    occurred = events_pb.Occurred(time=timestamp(max(at_us - duration_us(job.trip_duration), earliest_us)))
+    occurred = pb.Occurred(time=timestamp(max(at_us - duration_us(job.trip_duration), earliest_us)))
 
-    picked_up = events_pb.JobPickedUp(job_id=job.job_id, courier_id=interrupted.courier_id, occurred=occurred)
+    picked_up = pb.JobPickedUp(job_id=job.job_id, courier_id=interrupted.courier_id, occurred=occurred)
     context.add(job_picked_up=picked_up)

@@ -23,21 +23,15 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rounds import build_row_without_zones, update_zone_columns
 from dispatcher.pricing.surge import SurgeField
 from geo.zones.geojson import zones_from_log
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.people_service_pb2 import PastWage
+from gig.v1 import pb
 
-Event = events_pb.Event
+Event = pb.Event
 # How long an adjustment can be corrected. Afterwards, couriers can rely on the amount.
 CORRECTABLE_US = 30 * DAY_US
-_UNASSIGNING_KINDS = (transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB, transparency_pb.INTERVENTION_KIND_REASSIGN_JOB)
+_UNASSIGNING_KINDS = (pb.INTERVENTION_KIND_UNASSIGN_JOB, pb.INTERVENTION_KIND_REASSIGN_JOB)
 _CASH_CORRECTIONS = (
-    transparency_pb.INTERVENTION_KIND_CORRECT_CASH,
-    transparency_pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY,
+    pb.INTERVENTION_KIND_CORRECT_CASH,
+    pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY,
 )
 _SUPERSEDED = " An operator has since corrected the bill, so this review no longer changes the fare or the pay."
 
@@ -60,7 +54,7 @@ def operator_acted(state: MarketState, event: Event) -> None:
         for job_id in job_ids:
             exclude_unassigned_courier(state, state.jobs[job_id], courier_id)
 
-    is_resolved = kind == transparency_pb.INTERVENTION_KIND_MARK_RESOLVED
+    is_resolved = kind == pb.INTERVENTION_KIND_MARK_RESOLVED
     corrects_bill = body.HasField("work_time")
     if corrects_bill and courier_id in state.couriers:
         add_earnings(state, courier_id, body.postings, timestamp_us(body.work_time))
@@ -71,11 +65,11 @@ def operator_acted(state: MarketState, event: Event) -> None:
     if is_resolved or intervention.step in lifecycle.FOLLOW_UP_STEPS:
         state.incidents.setbacks.pop(job_ids[0], None)
 
-    if kind == transparency_pb.INTERVENTION_KIND_SET_CLIENT_LIMITS:
+    if kind == pb.INTERVENTION_KIND_SET_CLIENT_LIMITS:
         state.people.own_limits.pop(intervention.client_id, None)
         if intervention.client_limits.ListFields():
             state.people.own_limits[intervention.client_id] = copy_message(intervention.client_limits)
-    if kind == transparency_pb.INTERVENTION_KIND_SET_CLIENT_TARIFF:
+    if kind == pb.INTERVENTION_KIND_SET_CLIENT_TARIFF:
         state.people.client_tariffs.setdefault(intervention.client_id, []).append(
             copy_message(intervention.client_tariff)
         )
@@ -83,17 +77,17 @@ def operator_acted(state: MarketState, event: Event) -> None:
     interrupted = state.incidents.find_interrupted(job_ids[0], courier_id) if job_ids else None
     if interrupted is not None:
         interrupted.paid_minor_units += sum_earnings(body.postings, courier_id)
-        if kind == transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT:
+        if kind == pb.INTERVENTION_KIND_ACCEPT_REPORT:
             interrupted.advance_minor_units += sum_earnings(body.postings, courier_id)
-        if kind == transparency_pb.INTERVENTION_KIND_REFUSE_REPORT:
+        if kind == pb.INTERVENTION_KIND_REFUSE_REPORT:
             interrupted.refused.extend(interrupted.waiting)
             _end_wait(state, interrupted, event)
 
-    if kind == transparency_pb.INTERVENTION_KIND_CORRECT_SHIFT and courier_id in state.couriers:
+    if kind == pb.INTERVENTION_KIND_CORRECT_SHIFT and courier_id in state.couriers:
         timekeeping = state.couriers[courier_id].timekeeping
         if timekeeping.last_shift.shift_id == intervention.shift.shift_id:
             timekeeping.ClearField("last_shift")
-    if kind == transparency_pb.INTERVENTION_KIND_ADJUST_PAY:
+    if kind == pb.INTERVENTION_KIND_ADJUST_PAY:
         _record_adjustment(state, event)
 
 
@@ -110,7 +104,7 @@ def _record_adjustment(state: MarketState, event: Event) -> None:
     if original is not None:
         original.left_minor_units += amount
     elif not intervention.corrected_decision_id:
-        state.payments.adjustments[body.decision_id] = snapshot_pb.CorrectableAdjustment(
+        state.payments.adjustments[body.decision_id] = pb.CorrectableAdjustment(
             decision_id=body.decision_id, courier_id=intervention.courier_id, left_minor_units=amount, time=event.time
         )
 
@@ -123,7 +117,7 @@ def lost_job_completed(state: MarketState, event: Event) -> None:
         _end_wait(state, interrupted, event)
 
 
-def _end_wait(state: MarketState, interrupted: snapshot_pb.InterruptedJob, event: Event) -> None:
+def _end_wait(state: MarketState, interrupted: pb.InterruptedJob, event: Event) -> None:
     """Clear a courier's pending late reports once an operator has accepted or rejected them."""
     del interrupted.waiting[:]
     interrupted.needs_operator = True
@@ -145,7 +139,7 @@ def job_corrected(state: MarketState, event: Event) -> None:
     new_job = body.job
     ended_job_changed(state, event)
     for report in body.cash_differences:
-        difference = events_pb.CashReported(job_id=body.job.job_id, report=report)
+        difference = pb.CashReported(job_id=body.job.job_id, report=report)
         state.incidents.cash_differences[difference.job_id, report.stop] = difference
 
     if not new_job.superseded_hold_ids:
@@ -209,7 +203,7 @@ def policy_set(state: MarketState, event: Event) -> None:
     state.roads_digest = event.policy_set.roads_digest
     old_wage = state.policy.employment.hourly_wage
     if state.policy.version and old_wage != event.policy_set.policy.employment.hourly_wage:
-        state.policy_history.past_wages.append(PastWage(hourly_wage=old_wage, until_time=event.time))
+        state.policy_history.past_wages.append(pb.PastWage(hourly_wage=old_wage, until_time=event.time))
     state.enforce(event.policy_set.policy, event.policy_set.time_zone_rules)
     state.renew_travel()
 
@@ -240,10 +234,10 @@ def policy_set(state: MarketState, event: Event) -> None:
 
     if state.policy.ratings.window != old_rating_window:
         for serialized in state.ratings.hidden.values():
-            state.push_rating_release(events_pb.RatingHidden.FromString(serialized))
+            state.push_rating_release(pb.RatingHidden.FromString(serialized))
 
 
-def _reschedule_jobs(state: MarketState, old_matching: policy_pb.MatchingPolicy) -> None:
+def _reschedule_jobs(state: MarketState, old_matching: pb.MatchingPolicy) -> None:
     """Apply a new policy's timings to scheduled jobs, leaving reservations and their open offers unchanged."""
     matching = state.policy.matching
     has_changed = (old_matching.scheduling, old_matching.lead_time) != (matching.scheduling, matching.lead_time)
@@ -257,14 +251,14 @@ def _reschedule_jobs(state: MarketState, old_matching: policy_pb.MatchingPolicy)
             state.due.push(state.queue_time_us(job), Due.QUEUE, job.job_id)
 
 
-def _find_agreed_policies(state: MarketState) -> list[policy_pb.Policy]:
+def _find_agreed_policies(state: MarketState) -> list[pb.Policy]:
     """Return the policies whose terms or guarantees still apply to a job, shift or pay period, oldest first."""
     versions = [job.policy_version for job in state.jobs.values() if job.state not in lifecycle.TERMINAL]
     for courier_id, courier in state.couriers.items():
         clock = state.clocks[courier_id]
         if clock.period_start_us:
             versions.append(clock.period_policy)
-        if courier.state != courier_pb.COURIER_STATE_OFFLINE:
+        if courier.state != pb.COURIER_STATE_OFFLINE:
             versions.append(clock.shift_policy)
 
     return state.policies_since(min(versions)) if versions else []
@@ -309,7 +303,7 @@ def pair_blocked(state: MarketState, event: Event) -> None:
 
 def policy_announced(state: MarketState, event: Event) -> None:
     body = event.policy_announced
-    state.policy_history.announced = oversight_pb.AnnouncedPolicy(
+    state.policy_history.announced = pb.AnnouncedPolicy(
         policy=body.policy,
         announce_time=event.time,
         effective_time=body.effective_time,

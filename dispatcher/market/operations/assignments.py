@@ -54,20 +54,14 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.plans import left_us, route_metres
 from dispatcher.pricing.prices import remove_detour
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import operations_lists_pb2 as lists_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.operations_service_pb2 import Assignment, InterveneRequest, PinSeriesRequest
+from gig.v1 import pb
 from matching.filters.registry import Promise, Reach
 
-AGREED = transparency_pb.ASSIGNMENT_MODE_AGREED
+AGREED = pb.ASSIGNMENT_MODE_AGREED
 
 
-@decides(transparency_pb.INTERVENTION_KIND_ASSIGN_JOB)
-def assign_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_ASSIGN_JOB)
+def assign_job(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Offer a job or tour to a courier, or assign it if they have already agreed. Scheduled jobs are pinned instead."""
     assignment = require_details(request, "assignment")
     courier_id = assignment.courier_id
@@ -87,7 +81,7 @@ def assign_job(state: MarketState, request: InterveneRequest, context: Context) 
 
 
 def _assign_waiting_jobs(
-    state: MarketState, jobs: list[job_pb.Job], request: InterveneRequest, context: Context
+    state: MarketState, jobs: list[pb.Job], request: pb.InterveneRequest, context: Context
 ) -> None:
     """Offer or assign waiting jobs to a courier as a single tour."""
     assignment = request.assignment
@@ -102,7 +96,7 @@ def _assign_waiting_jobs(
     if assignment.mode != AGREED and any(offer.courier_id == courier_id for offer in offers):
         raise WrongState("ALREADY_OFFERED", "the courier already has an open offer for this job", job_id=jobs[0].job_id)
 
-    reassignment = transparency_pb.INTERVENTION_KIND_REASSIGN_JOB
+    reassignment = pb.INTERVENTION_KIND_REASSIGN_JOB
     # Pin the jobs instead if the courier is offline, or if any of them was offered before it was due.
     if not state.is_online(courier_id) or lifecycle.SCHEDULED in map(lifecycle.get_state_without_offer, jobs):
         for offered_job in jobs_by_offer.values():
@@ -120,8 +114,8 @@ def _assign_waiting_jobs(
     draft_offer(state, jobs, assignment, plan, decision_id, context)
 
 
-@decides(PinSeriesRequest)
-def pin_series(state: MarketState, request: PinSeriesRequest, context: Context) -> str:
+@decides(pb.PinSeriesRequest)
+def pin_series(state: MarketState, request: pb.PinSeriesRequest, context: Context) -> str:
     """Pin a series and its scheduled jobs to a courier, or remove its pin."""
     series = copy_message(get_active_series(state, request.series_id))
     assignment = request.assignment
@@ -132,7 +126,7 @@ def pin_series(state: MarketState, request: PinSeriesRequest, context: Context) 
 
     series.ClearField("pin")
     if former_id not in ("", courier_id):
-        record_intervention(context, transparency_pb.INTERVENTION_KIND_UNPIN_SERIES, request, courier_id=former_id)
+        record_intervention(context, pb.INTERVENTION_KIND_UNPIN_SERIES, request, courier_id=former_id)
     if courier_id:
         _check_evidence(assignment)
         check_courier(state, courier_id, context.now_us)
@@ -140,11 +134,11 @@ def pin_series(state: MarketState, request: PinSeriesRequest, context: Context) 
         series.pin.agreed = assignment.mode == AGREED
         evidence = assignment.evidence if series.pin.agreed else ""
         series.pin.intervention_decision_id = record_intervention(
-            context, transparency_pb.INTERVENTION_KIND_PIN_SERIES, request, courier_id=courier_id, evidence=evidence
+            context, pb.INTERVENTION_KIND_PIN_SERIES, request, courier_id=courier_id, evidence=evidence
         )
-    context.add(series_changed=events_pb.SeriesChanged(series=series, only_pin=True))
+    context.add(series_changed=pb.SeriesChanged(series=series, only_pin=True))
 
-    job_request = InterveneRequest(operator_id=request.operator_id, reason=request.reason, assignment=assignment)
+    job_request = pb.InterveneRequest(operator_id=request.operator_id, reason=request.reason, assignment=assignment)
     for pickup in series.used:
         job = state.jobs.get(pickup.job_id)
         if job is None or job.state != lifecycle.SCHEDULED:
@@ -154,24 +148,22 @@ def pin_series(state: MarketState, request: PinSeriesRequest, context: Context) 
         if courier_id and not (holder_id == courier_id and is_reserved(job)):
             reserve(state, job, job_request, context)
         elif not courier_id and holder_id == former_id:
-            take_reservation(state, job, transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB, request, context)
+            take_reservation(state, job, pb.INTERVENTION_KIND_UNASSIGN_JOB, request, context)
     return series.series_id
 
 
-@decides(transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB)
-def unassign_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_UNASSIGN_JOB)
+def unassign_job(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Requeue a job, withdrawing any open offers. A reserved job loses its reservation but stays scheduled."""
     job = state.job(context.item_id)
     if job.reservation.courier_id:
-        take_reservation(state, job, transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB, request, context)
+        take_reservation(state, job, pb.INTERVENTION_KIND_UNASSIGN_JOB, request, context)
         return job.job_id
 
     if job.state != lifecycle.OFFERED:
         _check_releasable(job)
-    record_intervention(context, transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB, request, **get_job_fields(job))
-    record_for_offered_couriers(
-        state, context, transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB, request, job, job.courier_id
-    )
+    record_intervention(context, pb.INTERVENTION_KIND_UNASSIGN_JOB, request, **get_job_fields(job))
+    record_for_offered_couriers(state, context, pb.INTERVENTION_KIND_UNASSIGN_JOB, request, job, job.courier_id)
 
     if job.state == lifecycle.OFFERED:
         withdraw_open_offers(state, (offer.offer_id for offer in get_open_offers(state, job.offer_id)), context)
@@ -180,8 +172,8 @@ def unassign_job(state: MarketState, request: InterveneRequest, context: Context
     return job.job_id
 
 
-@decides(transparency_pb.INTERVENTION_KIND_REASSIGN_JOB)
-def reassign_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_REASSIGN_JOB)
+def reassign_job(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Unassign a job from its courier and offer or assign it to another."""
     job = state.job(context.item_id)
     assignment = require_details(request, "assignment")
@@ -193,7 +185,7 @@ def reassign_job(state: MarketState, request: InterveneRequest, context: Context
     if job.courier_id == assignment.courier_id:
         raise WrongState("ALREADY_ASSIGNED", "the courier already has this job", job_id=job.job_id)
 
-    record_intervention(context, transparency_pb.INTERVENTION_KIND_REASSIGN_JOB, request, **get_job_fields(job))
+    record_intervention(context, pb.INTERVENTION_KIND_REASSIGN_JOB, request, **get_job_fields(job))
     released_job = take_job(job, context)
     if not state.is_online(assignment.courier_id):
         reserve(state, released_job, request, context)
@@ -207,14 +199,14 @@ def reassign_job(state: MarketState, request: InterveneRequest, context: Context
     return job.job_id
 
 
-@decides(transparency_pb.INTERVENTION_KIND_RETRY_MATCHING, transparency_pb.INTERVENTION_KIND_REQUEUE_JOB)
-def retry_matching(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_RETRY_MATCHING, pb.INTERVENTION_KIND_REQUEUE_JOB)
+def retry_matching(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Let upcoming rounds reconsider all couriers for a waiting job, or requeue a job that expired while waiting."""
     job = get_job_or_past(state, context.item_id, context.past)
     if job.state == lifecycle.EXPIRED and job.HasField("place_time"):
         record_intervention(
             context,
-            transparency_pb.INTERVENTION_KIND_REQUEUE_JOB,
+            pb.INTERVENTION_KIND_REQUEUE_JOB,
             request,
             job_ids=[job.job_id],
             client_id=job.client_id,
@@ -228,38 +220,38 @@ def retry_matching(state: MarketState, request: InterveneRequest, context: Conte
 
     record_intervention(
         context,
-        transparency_pb.INTERVENTION_KIND_RETRY_MATCHING,
+        pb.INTERVENTION_KIND_RETRY_MATCHING,
         request,
         job_ids=[job.job_id],
         client_id=job.client_id,
     )
-    context.add(matching_retried=events_pb.MatchingRetried(job_id=job.job_id))
+    context.add(matching_retried=pb.MatchingRetried(job_id=job.job_id))
     return job.job_id
 
 
-@decides(transparency_pb.INTERVENTION_KIND_END_SHIFT)
-def end_shift_by_operator(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_END_SHIFT)
+def end_shift_by_operator(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """End a courier's shift without fault, after the last drop-off if a rider is on board. They keep any goods."""
     courier = get_working_courier(state, context.item_id, COURIER_KEEPS)
-    record_intervention(context, transparency_pb.INTERVENTION_KIND_END_SHIFT, request, courier_id=courier.courier_id)
+    record_intervention(context, pb.INTERVENTION_KIND_END_SHIFT, request, courier_id=courier.courier_id)
 
     for job_id in courier.job_ids:
         job = state.jobs[job_id]
         if job.state != lifecycle.PICKED_UP:
             record_intervention(
                 context,
-                transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB,
+                pb.INTERVENTION_KIND_UNASSIGN_JOB,
                 request,
                 job_ids=[job.job_id],
                 client_id=job.client_id,
             )
 
-    release_work(state, courier, BY_OPERATOR, job_pb.FAULT_NOBODY, context, OPERATOR_DECIDED)
+    release_work(state, courier, BY_OPERATOR, pb.FAULT_NOBODY, context, OPERATOR_DECIDED)
     close_shift(state, courier, BY_OPERATOR, context.now_us, context, COURIER_KEEPS)
     return courier.courier_id
 
 
-def _check_releasable(job: job_pb.Job) -> None:
+def _check_releasable(job: pb.Job) -> None:
     """Raise WrongState unless a courier has accepted the job and has not picked it up."""
     try:
         next_state(job, Step.RELEASE)
@@ -273,10 +265,10 @@ def _check_releasable(job: job_pb.Job) -> None:
 
 def build_checked_plan(
     state: MarketState,
-    jobs: list[job_pb.Job],
-    assignment: Assignment,
+    jobs: list[pb.Job],
+    assignment: pb.Assignment,
     context: Context,
-    route: Sequence[job_pb.PlanStop] = (),
+    route: Sequence[pb.PlanStop] = (),
 ) -> Plan:
     """Return the courier's plan with the jobs added. Raise a DispatchError if the assignment is not allowed."""
     _check_evidence(assignment)
@@ -301,11 +293,11 @@ def build_checked_plan(
 
 def _plan_by_hand(
     state: MarketState,
-    jobs: list[job_pb.Job],
-    assignment: Assignment,
+    jobs: list[pb.Job],
+    assignment: pb.Assignment,
     position: commands.PositionUpdate | None,
     now_us: int,
-    route: Sequence[job_pb.PlanStop] = (),
+    route: Sequence[pb.PlanStop] = (),
 ) -> Plan:
     """Return the courier's plan with the jobs added and any violations. Raise a DispatchError if they are unavailable.
 
@@ -330,7 +322,7 @@ def _plan_by_hand(
 
 def evaluate_candidate(
     state: MarketState, job_id: str, courier_id: str, position: commands.PositionUpdate | None, now_us: int
-) -> lists_pb.Candidate:
+) -> pb.Candidate:
     """Preview the effect of assigning a job now to a courier who was last seen at ``position``.
 
     Raises:
@@ -338,11 +330,11 @@ def evaluate_candidate(
         WrongState: The job is neither queued nor offered, and cannot be unassigned.
     """
     job = state.job(job_id)
-    evaluation = lists_pb.Candidate(courier_id=courier_id)
+    evaluation = pb.Candidate(courier_id=courier_id)
     if job.state not in (lifecycle.QUEUED, lifecycle.OFFERED):
         next_state(job, Step.RELEASE)
 
-    assignment = Assignment(courier_id=courier_id, mode=AGREED)
+    assignment = pb.Assignment(courier_id=courier_id, mode=AGREED)
     try:
         plan = _plan_by_hand(state, [job], assignment, position, now_us)
     except DispatchError as error:
@@ -365,15 +357,13 @@ def evaluate_candidate(
     return evaluation
 
 
-def _check_evidence(assignment: Assignment) -> None:
+def _check_evidence(assignment: pb.Assignment) -> None:
     if assignment.mode == AGREED and not assignment.evidence.strip():
         text = "is required if the courier has agreed: describe how they confirmed it"
         raise InvalidField("assignment.evidence", text, "EVIDENCE_REQUIRED")
 
 
-def _check_free(
-    state: MarketState, jobs: list[job_pb.Job], courier: courier_pb.Courier, assignment: Assignment
-) -> None:
+def _check_free(state: MarketState, jobs: list[pb.Job], courier: pb.Courier, assignment: pb.Assignment) -> None:
     """Raise WrongState if the courier is at the job limit, is blocked, or has another offer pending."""
     courier_id = courier.courier_id
     if exceeds_job_limit(state, courier, [job.job_id for job in jobs], by_operator=True):
@@ -394,7 +384,7 @@ def _check_free(
 
 def record_assignment(
     context: Context,
-    request: InterveneRequest,
+    request: pb.InterveneRequest,
     plan: Plan,
     client_id: str = "",
     job_ids: Sequence[str] = (),
@@ -403,7 +393,7 @@ def record_assignment(
     assignment = request.assignment
     return record_intervention(
         context,
-        transparency_pb.INTERVENTION_KIND_ASSIGN_JOB,
+        pb.INTERVENTION_KIND_ASSIGN_JOB,
         request,
         job_ids=job_ids or [context.item_id],
         client_id=client_id,
@@ -414,7 +404,7 @@ def record_assignment(
     )
 
 
-def _record_with_clients(context: Context, request: InterveneRequest, plan: Plan, jobs: list[job_pb.Job]) -> str:
+def _record_with_clients(context: Context, request: pb.InterveneRequest, plan: Plan, jobs: list[pb.Job]) -> str:
     """Record an assignment separately for each client, so that clients cannot see each other's jobs.
 
     Return the ID of the decision that identifies the courier.
@@ -426,15 +416,13 @@ def _record_with_clients(context: Context, request: InterveneRequest, plan: Plan
 
     for client_id in client_ids:
         job_ids = [job.job_id for job in jobs if job.client_id == client_id]
-        record_intervention(
-            context, transparency_pb.INTERVENTION_KIND_ASSIGN_JOB, request, job_ids=job_ids, client_id=client_id
-        )
+        record_intervention(context, pb.INTERVENTION_KIND_ASSIGN_JOB, request, job_ids=job_ids, client_id=client_id)
     return record_assignment(context, request, plan, job_ids=all_ids)
 
 
-def take_job(job: job_pb.Job, drafts: Drafts) -> job_pb.Job:
+def take_job(job: pb.Job, drafts: Drafts) -> pb.Job:
     """Unassign a job without blaming its courier, and return a copy with their arrival and detour removed."""
-    drafts.add(job_released=build_release_event(job, BY_OPERATOR, job_pb.FAULT_NOBODY, OPERATOR_DECIDED))
+    drafts.add(job_released=build_release_event(job, BY_OPERATOR, pb.FAULT_NOBODY, OPERATOR_DECIDED))
     released_job = copy_message(job)
     released_job.stops[FIRST].ClearField("arrive_time")
     remove_detour(released_job)
@@ -447,14 +435,14 @@ def withdraw_open_offers(state: MarketState, offer_ids: Iterable[str], drafts: D
         drafts.add(offer_answered=build_withdrawal(state.offers.open[offer_id], OPERATOR_DECIDED))
 
 
-def reserve(state: MarketState, job: job_pb.Job, request: InterveneRequest, context: Context) -> None:
+def reserve(state: MarketState, job: pb.Job, request: pb.InterveneRequest, context: Context) -> None:
     """Pin a job to the chosen courier."""
     _check_evidence(request.assignment)
     pin_to_courier(state, job, request, context)
 
 
 def draft_offer(
-    state: MarketState, jobs: list[job_pb.Job], assignment: Assignment, plan: Plan, decision_id: str, context: Context
+    state: MarketState, jobs: list[pb.Job], assignment: pb.Assignment, plan: Plan, decision_id: str, context: Context
 ) -> None:
     """Draft an offer, and its acceptance if the courier has agreed."""
     event = context.add()
@@ -474,7 +462,7 @@ def draft_offer(
         accept(state, offer, AGREED_WITH_OPERATOR, context.now_us, context)
 
 
-def _fill_pickup_route(offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, context: Context) -> None:
+def _fill_pickup_route(offer: pb.Offer, state: MarketState, job: pb.Job, context: Context) -> None:
     """Set the offer's distance and travel time to the pickup, via any earlier stops in the plan."""
     here = to_point(state.last_position(offer.courier_id, context.live.seen(offer.courier_id)))
     for stop in offer.plan:

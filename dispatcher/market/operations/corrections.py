@@ -23,15 +23,10 @@ from dispatcher.market.shared.interventions import get_job_fields, record_interv
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.pricing.prices import TOP_UP, append_line, remove_lines, set_final_fare
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.operations_service_pb2 import InterveneRequest
+from gig.v1 import pb
 
 
-def _get_ended_job(state: MarketState, context: Context) -> tuple[job_pb.Job, History]:
+def _get_ended_job(state: MarketState, context: Context) -> tuple[pb.Job, History]:
     """Return a copy of the job being corrected, along with its event history."""
     job, history = get_job_with_history(state, context)
     job_id = job.job_id
@@ -43,8 +38,8 @@ def _get_ended_job(state: MarketState, context: Context) -> tuple[job_pb.Job, Hi
 
 
 def _draft_new_bill(
-    state: MarketState, job: job_pb.Job, history: History, context: Context, *, only_cash: bool = False
-) -> job_pb.Job:
+    state: MarketState, job: pb.Job, history: History, context: Context, *, only_cash: bool = False
+) -> pb.Job:
     """Add the change in a job's bill to the intervention just drafted, then draft and return the corrected job."""
     acted = context.events[LAST].operator_acted
     acted.work_time.CopyFrom(timestamp(known_end_us(job)))
@@ -52,9 +47,9 @@ def _draft_new_bill(
     return _draft_corrected_job(job, context)
 
 
-def _draft_corrected_job(job: job_pb.Job, context: Context) -> job_pb.Job:
+def _draft_corrected_job(job: pb.Job, context: Context) -> pb.Job:
     """Draft a JobCorrected event and return the job stored in it."""
-    event = context.add(job_corrected=events_pb.JobCorrected(job=job))
+    event = context.add(job_corrected=pb.JobCorrected(job=job))
     event.job_corrected.job.sequence = event.sequence
     return event.job_corrected.job
 
@@ -62,8 +57,8 @@ def _draft_corrected_job(job: job_pb.Job, context: Context) -> job_pb.Job:
 # --- Cash
 
 
-@decides(transparency_pb.INTERVENTION_KIND_CORRECT_CASH)
-def correct_cash(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_CORRECT_CASH)
+def correct_cash(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Post the difference between the cash actually collected at a stop and the amount in the ledger."""
     job, history = _get_ended_job(state, context)
     correction = request.correction
@@ -80,7 +75,7 @@ def correct_cash(state: MarketState, request: InterveneRequest, context: Context
     # If the stop came before a handover, the previous courier collected the cash.
     reports = (event.cash_reported.report for event in history)
     courier_id = next((report.courier_id for report in reports if report.stop == stop.stop_id), job.courier_id)
-    progress = courier_pb.Progress(
+    progress = pb.Progress(
         step=COMPLETED, stop=stop.stop_id, cash_minor_units=correction.cash_minor_units, cash_reason=request.reason
     )
     report = build_stop_report(state, job, courier_id, progress, context.now_us, "correction")
@@ -103,21 +98,21 @@ def correct_cash(state: MarketState, request: InterveneRequest, context: Context
 # --- Fares
 
 
-@decides(transparency_pb.INTERVENTION_KIND_CORRECT_FARE)
-def correct_fare(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_CORRECT_FARE)
+def correct_fare(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Set a completed ride's final fare and post the difference. The pay is adjusted proportionally."""
     job, history = _get_ended_job(state, context)
     fare = request.correction.fare_minor_units
     old_fare = job.fare.total.minor_units
     if not request.correction.HasField("fare_minor_units"):
         raise InvalidField("correction.fare_minor_units", "is required: enter the final fare of the ride")
-    if job.kind != types_pb.JOB_KIND_RIDE or job.state != lifecycle.COMPLETED:
+    if job.kind != pb.JOB_KIND_RIDE or job.state != lifecycle.COMPLETED:
         text = f"job {job.job_id!r} is not a completed ride: correct its cash, refund it, or add a charge"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
     if fare == old_fare:
         raise InvalidField("correction.fare_minor_units", "is already the ride's fare", "NOTHING_TO_CORRECT")
 
-    reprice_ended_job(state, job, fare, types_pb.REASON_CODE_CORRECTED_FARE)
+    reprice_ended_job(state, job, fare, pb.REASON_CODE_CORRECTED_FARE)
     record_intervention(
         context, request.kind, request, **get_job_fields(job), fare_minor_units=fare, earlier_fare_minor_units=old_fare
     )
@@ -138,7 +133,7 @@ def correct_fare(state: MarketState, request: InterveneRequest, context: Context
 
 
 def reprice_ended_job(
-    state: MarketState, job: job_pb.Job, fare: int | None, code: types_pb.ReasonCode.ValueType, end_us: int = 0
+    state: MarketState, job: pb.Job, fare: int | None, code: pb.ReasonCode.ValueType, end_us: int = 0
 ) -> None:
     """Set a completed job's final fare and top up its pay to the per-job floor.
 
@@ -159,19 +154,19 @@ def reprice_ended_job(
             cash.due_minor_units = max(cash.due_minor_units + fare - job.fare.total.minor_units, 0)
         set_final_fare(job, fare, code)
 
-    top_up = compute_job_top_up(state, job, end_us or timestamp_us(job.end_time)) or types_pb.PriceLine()
+    top_up = compute_job_top_up(state, job, end_us or timestamp_us(job.end_time)) or pb.PriceLine()
     # The floors may have changed since the job ended. Its floor equalled its pay if topped up, and was lower otherwise.
     shortfall = max(old_pay - job.pay.total.minor_units, 0)
     if not end_us and (was_topped_up or top_up.minor_units > shortfall):
-        top_up = types_pb.PriceLine(kind=TOP_UP, minor_units=shortfall, why=journal.CORRECTION)
+        top_up = pb.PriceLine(kind=TOP_UP, minor_units=shortfall, why=journal.CORRECTION)
     append_line(job.pay, top_up)
 
 
 # --- Charges
 
 
-@decides(transparency_pb.INTERVENTION_KIND_ADD_CHARGE)
-def add_charge(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_ADD_CHARGE)
+def add_charge(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Add a charge to a finished job, optionally passing some of it on to the courier as pay."""
     job, _ = _get_ended_job(state, context)
     charge = request.correction.charge_minor_units
@@ -195,11 +190,11 @@ def add_charge(state: MarketState, request: InterveneRequest, context: Context) 
 # --- Delivery reversals
 
 
-@decides(transparency_pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY)
-def take_back_delivery(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY)
+def take_back_delivery(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Reverse the postings for a delivery that never happened and place a replacement. The original is not reopened."""
     job, history = _get_ended_job(state, context)
-    if job.kind != types_pb.JOB_KIND_DELIVERY or job.state != lifecycle.COMPLETED or job.HasField("replaced_by"):
+    if job.kind != pb.JOB_KIND_DELIVERY or job.state != lifecycle.COMPLETED or job.HasField("replaced_by"):
         text = f"job {job.job_id!r} is not a completed delivery, or has already been reversed"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
 
@@ -209,19 +204,19 @@ def take_back_delivery(state: MarketState, request: InterveneRequest, context: C
         text = f"the addresses of job {job.job_id!r} are no longer stored: refund it, and place a new job"
         raise WrongState("JOB_TOO_OLD", text, job_id=job.job_id)
 
-    job.outcome = job_pb.JOB_OUTCOME_TAKEN_BACK
+    job.outcome = pb.JOB_OUTCOME_TAKEN_BACK
     for stop in job.stops:
         if stop.HasField("cash_taken"):
-            stop.cash_taken.CopyFrom(job_pb.CashTaken(due_minor_units=stop.cash_taken.due_minor_units))
+            stop.cash_taken.CopyFrom(pb.CashTaken(due_minor_units=stop.cash_taken.due_minor_units))
 
     record_intervention(context, request.kind, request, **get_job_fields(job))
     corrected_job = _draft_new_bill(state, job, history, context)
     new_job = _place_replacement(state, job, request, context)
-    corrected_job.replaced_by.CopyFrom(job_pb.LinkedJob(job_id=new_job.job_id, number=new_job.number))
+    corrected_job.replaced_by.CopyFrom(pb.LinkedJob(job_id=new_job.job_id, number=new_job.number))
     return job.job_id
 
 
-def _place_replacement(state: MarketState, job: job_pb.Job, request: InterveneRequest, context: Context) -> job_pb.Job:
+def _place_replacement(state: MarketState, job: pb.Job, request: pb.InterveneRequest, context: Context) -> pb.Job:
     """Place an immediate replacement job at the original fare, minus waiting charges. Pay is based on the new trip."""
     order = copy_message(job)
     for stop in order.stops:
@@ -238,10 +233,10 @@ def _place_replacement(state: MarketState, job: job_pb.Job, request: InterveneRe
         text = f"the new job cannot be placed, because {error.message}"
         raise WrongState(error.reason, text, job_id=job.job_id) from error
 
-    lines = [line for line in job.fare.lines if line.kind != types_pb.PRICE_LINE_KIND_WAITING]
+    lines = [line for line in job.fare.lines if line.kind != pb.PRICE_LINE_KIND_WAITING]
     new_job.has_agreed_fare = job.has_agreed_fare
-    new_job.fare.CopyFrom(types_pb.Price(total=job.fare.total, lines=lines))
+    new_job.fare.CopyFrom(pb.Price(total=job.fare.total, lines=lines))
     new_job.fare.total.minor_units = sum(line.minor_units for line in lines)
     new_job.entered_by = request.operator_id
-    new_job.replaces.CopyFrom(job_pb.LinkedJob(job_id=job.job_id, number=job.number))
+    new_job.replaces.CopyFrom(pb.LinkedJob(job_id=job.job_id, number=job.number))
     return new_job

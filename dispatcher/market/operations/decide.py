@@ -24,32 +24,20 @@ from dispatcher.market.shared.job_checks import check_at_most, get_job_or_past
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.pricing.cancellation import Finding
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.operations_service_pb2 import (
-    InterveneRequest,
-    PauseIntakeRequest,
-    PayAdjustment,
-    ResumeIntakeRequest,
-    SetClientLimitsRequest,
-)
-from gig.v1.types_pb2 import Reason
+from gig.v1 import pb
 
 # --- Cancellations and notices
 
 
-@decides(transparency_pb.INTERVENTION_KIND_CANCEL_JOB)
-def cancel_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_CANCEL_JOB)
+def cancel_job(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Cancel an active job. If goods are on board, they are returned first; otherwise, the job ends immediately."""
     job = state.job(context.item_id)
     if not lifecycle.has_goods_aboard(job):
         return end_now(state, request, context)
 
-    record_intervention(context, transparency_pb.INTERVENTION_KIND_CANCEL_JOB, request, **get_job_fields(job))
-    fault = request.fault or job_pb.FAULT_PLATFORM
+    record_intervention(context, pb.INTERVENTION_KIND_CANCEL_JOB, request, **get_job_fields(job))
+    fault = request.fault or pb.FAULT_PLATFORM
     if not call_off(state, job, by=lifecycle.OPERATOR, fault=fault, at_us=context.now_us, context=context):
         text = (
             f"the goods of job {job.job_id!r} cannot be returned or are already on their way back. To end the job, "
@@ -59,7 +47,7 @@ def cancel_job(state: MarketState, request: InterveneRequest, context: Context) 
     return job.job_id
 
 
-def end_now(state: MarketState, request: InterveneRequest, context: Context) -> str:
+def end_now(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """End a job immediately. Before pickup, the policy's cancellation table applies; after pickup, the job fails.
 
     A courier who has picked up the job is paid in full. See ``draft_failure`` for what the client pays.
@@ -68,18 +56,16 @@ def end_now(state: MarketState, request: InterveneRequest, context: Context) -> 
     after_pickup = job.state == lifecycle.PICKED_UP
     next_state(job, Step.STOP if after_pickup else Step.CANCEL)
 
-    record_intervention(context, transparency_pb.INTERVENTION_KIND_CANCEL_JOB, request, **get_job_fields(job))
-    record_for_offered_couriers(
-        state, context, transparency_pb.INTERVENTION_KIND_CANCEL_JOB, request, job, job.courier_id
-    )
+    record_intervention(context, pb.INTERVENTION_KIND_CANCEL_JOB, request, **get_job_fields(job))
+    record_for_offered_couriers(state, context, pb.INTERVENTION_KIND_CANCEL_JOB, request, job, job.courier_id)
 
-    fault = request.fault or job_pb.FAULT_PLATFORM
+    fault = request.fault or pb.FAULT_PLATFORM
     if not after_pickup:
         finding = Finding(fault, OPERATOR_DECIDED)
         draft_cancellation(
             state,
             job,
-            by=job_pb.ACTOR_OPERATOR,
+            by=pb.ACTOR_OPERATOR,
             reason=request.reason,
             finding=finding,
             now_us=context.now_us,
@@ -87,11 +73,11 @@ def end_now(state: MarketState, request: InterveneRequest, context: Context) -> 
         )
         return job.job_id
 
-    failed = events_pb.JobFailed(
+    failed = pb.JobFailed(
         reason=request.reason,
         fault=fault,
         why=OPERATOR_DECIDED,
-        by=job_pb.ACTOR_OPERATOR,
+        by=pb.ACTOR_OPERATOR,
         policy_version=state.get_job_policy(job).version,
     )
     failed = draft_failure(state, job, failed, context)
@@ -99,8 +85,8 @@ def end_now(state: MarketState, request: InterveneRequest, context: Context) -> 
     return job.job_id
 
 
-@decides(transparency_pb.INTERVENTION_KIND_SEND_NOTICE)
-def send_notice(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_SEND_NOTICE)
+def send_notice(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Send a notice to a courier's app. Admitted couriers can receive notices even before their first shift."""
     courier_id = context.item_id
     if courier_id not in state.people.admissions:
@@ -109,7 +95,7 @@ def send_notice(state: MarketState, request: InterveneRequest, context: Context)
         raise WrongState("EMPTY_NOTICE", "the notice is empty: enter a message for the courier")
 
     record_intervention(
-        context, transparency_pb.INTERVENTION_KIND_SEND_NOTICE, request, courier_id=courier_id, notice=request.notice
+        context, pb.INTERVENTION_KIND_SEND_NOTICE, request, courier_id=courier_id, notice=request.notice
     )
     return courier_id
 
@@ -117,10 +103,10 @@ def send_notice(state: MarketState, request: InterveneRequest, context: Context)
 # --- Adjustments and refunds
 
 
-@decides(transparency_pb.INTERVENTION_KIND_ADJUST_PAY)
-def adjust_pay(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_ADJUST_PAY)
+def adjust_pay(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Pay a courier an additional amount or correct an earlier adjustment, and return the decision ID."""
-    adjustment: PayAdjustment = require_details(request, "adjustment")
+    adjustment: pb.PayAdjustment = require_details(request, "adjustment")
     courier = state.courier(context.item_id)
     if adjustment.job_id:
         _check_job(get_job_or_past(state, adjustment.job_id, context.past), courier.courier_id)
@@ -131,14 +117,14 @@ def adjust_pay(state: MarketState, request: InterveneRequest, context: Context) 
         raise InvalidField("adjustment.corrected_decision_id", text, "NOTHING_TO_CORRECT")
 
     is_correction = bool(adjustment.corrected_decision_id)
-    why = Reason(code=types_pb.REASON_CODE_CORRECTION if is_correction else types_pb.REASON_CODE_ADJUSTMENT)
+    why = pb.Reason(code=pb.REASON_CODE_CORRECTION if is_correction else pb.REASON_CODE_ADJUSTMENT)
     currency = state.policy.currency_code
     postings = journal.build_adjustment_postings(
         journal.COURIER, courier.courier_id, currency, adjustment.minor_units, why
     )
     return record_intervention(
         context,
-        transparency_pb.INTERVENTION_KIND_ADJUST_PAY,
+        pb.INTERVENTION_KIND_ADJUST_PAY,
         request,
         postings,
         courier_id=courier.courier_id,
@@ -147,13 +133,13 @@ def adjust_pay(state: MarketState, request: InterveneRequest, context: Context) 
     )
 
 
-def _check_job(job: job_pb.Job, courier_id: str) -> None:
+def _check_job(job: pb.Job, courier_id: str) -> None:
     if job.courier_id != courier_id or job.state == lifecycle.OFFERED:
         text = f"job {job.job_id!r} is not this courier's: omit adjustment.job_id, and mention the job in the reason"
         raise WrongState("NOT_THEIR_JOB", text, job_id=job.job_id, courier_id=courier_id)
 
 
-def _check_correction(state: MarketState, adjustment: PayAdjustment, courier_id: str, now_us: int) -> None:
+def _check_correction(state: MarketState, adjustment: pb.PayAdjustment, courier_id: str, now_us: int) -> None:
     """Raise an error unless the original adjustment is recent, belongs to this courier and covers the correction."""
     decision_id = adjustment.corrected_decision_id
     original = state.payments.adjustments.get(decision_id)
@@ -167,8 +153,8 @@ def _check_correction(state: MarketState, adjustment: PayAdjustment, courier_id:
         raise InvalidField("adjustment.minor_units", text, "CORRECTION_TOO_HIGH")
 
 
-@decides(transparency_pb.INTERVENTION_KIND_REFUND)
-def refund(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_REFUND)
+def refund(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Refund all or part of what a client paid for a finished job. The courier's pay does not change."""
     if request.refund_all == request.HasField("refund_minor_units"):
         raise InvalidField("refund_minor_units", "set either this field or refund_all")
@@ -190,7 +176,7 @@ def refund(state: MarketState, request: InterveneRequest, context: Context) -> s
 
     record_intervention(
         context,
-        transparency_pb.INTERVENTION_KIND_REFUND,
+        pb.INTERVENTION_KIND_REFUND,
         request,
         journal.build_refund_postings(job, amount),
         job_ids=[job.job_id],
@@ -208,20 +194,20 @@ def refund(state: MarketState, request: InterveneRequest, context: Context) -> s
 # --- Client limits
 
 
-@decides(SetClientLimitsRequest)
-def set_client_limits(state: MarketState, request: SetClientLimitsRequest, context: Context) -> str:
+@decides(pb.SetClientLimitsRequest)
+def set_client_limits(state: MarketState, request: pb.SetClientLimitsRequest, context: Context) -> str:
     """Set a client's limits, even before their first job. Omitted limits are kept unless ``reset_limits`` is set."""
     if not request.reset_limits and not request.limits.ListFields():
         raise InvalidField("limits", "must contain at least one limit, unless reset_limits is true")
 
-    limits = policy_pb.ClientLimits()
+    limits = pb.ClientLimits()
     holder = find_limits_holder(state, request.client_id)
     if not request.reset_limits and holder in state.people.own_limits:
         limits.CopyFrom(state.people.own_limits[holder])
     limits.MergeFrom(request.limits)
 
     record_intervention(
-        context, transparency_pb.INTERVENTION_KIND_SET_CLIENT_LIMITS, request, client_id=holder, client_limits=limits
+        context, pb.INTERVENTION_KIND_SET_CLIENT_LIMITS, request, client_id=holder, client_limits=limits
     )
     return holder
 
@@ -231,8 +217,8 @@ def set_client_limits(state: MarketState, request: SetClientLimitsRequest, conte
 MAX_PAUSE_US = 31 * DAY_US
 
 
-@decides(PauseIntakeRequest)
-def pause_intake(state: MarketState, request: PauseIntakeRequest, context: Context) -> str:
+@decides(pb.PauseIntakeRequest)
+def pause_intake(state: MarketState, request: pb.PauseIntakeRequest, context: Context) -> str:
     """Reject new jobs with a pickup in a zone until the given time, replacing any existing pause for that zone."""
     until_us = timestamp_us(request.until_time)
     if all(zone.name != request.zone for zone in state.zones.zones):
@@ -241,31 +227,31 @@ def pause_intake(state: MarketState, request: PauseIntakeRequest, context: Conte
         raise InvalidField("until_time", "must be in the future", "PAST_END")
     check_at_most(state, "until_time", until_us, context.now_us + MAX_PAUSE_US, "PAUSE_TOO_LONG")
 
-    record_intervention(context, transparency_pb.INTERVENTION_KIND_PAUSE_INTAKE, request, zone=request.zone)
-    pause = types_pb.IntakePause(zone=request.zone, reason=request.reason, until_time=request.until_time)
-    context.add(intake_paused=events_pb.IntakePaused(pause=pause))
+    record_intervention(context, pb.INTERVENTION_KIND_PAUSE_INTAKE, request, zone=request.zone)
+    pause = pb.IntakePause(zone=request.zone, reason=request.reason, until_time=request.until_time)
+    context.add(intake_paused=pb.IntakePaused(pause=pause))
     return request.zone
 
 
-@decides(ResumeIntakeRequest)
-def resume_intake(state: MarketState, request: ResumeIntakeRequest, context: Context) -> str:
+@decides(pb.ResumeIntakeRequest)
+def resume_intake(state: MarketState, request: pb.ResumeIntakeRequest, context: Context) -> str:
     """End a zone's intake pause early."""
     pause = state.pauses.get(request.zone)
     if pause is None or timestamp_us(pause.until_time) <= context.now_us:
         raise WrongState("NOT_PAUSED", f"the zone {request.zone!r} is not paused", zone=request.zone)
 
-    record_intervention(context, transparency_pb.INTERVENTION_KIND_RESUME_INTAKE, request, zone=request.zone)
-    context.add(intake_resumed=events_pb.IntakeResumed(zone=request.zone))
+    record_intervention(context, pb.INTERVENTION_KIND_RESUME_INTAKE, request, zone=request.zone)
+    context.add(intake_resumed=pb.IntakeResumed(zone=request.zone))
     return request.zone
 
 
-@decides(transparency_pb.INTERVENTION_KIND_MARK_RESOLVED)
-def mark_resolved(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_MARK_RESOLVED)
+def mark_resolved(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Remove a job's reported problem and cash discrepancies from the attention list, without changing the ledger."""
     job_id = context.item_id
     has_cash_difference = any(difference.job_id == job_id for difference in state.incidents.cash_differences.values())
     if job_id not in state.incidents.setbacks and not has_cash_difference:
         raise WrongState("NOTHING_TO_RESOLVE", "this job has no open problem", job_id=job_id)
 
-    record_intervention(context, transparency_pb.INTERVENTION_KIND_MARK_RESOLVED, request, job_ids=[job_id])
+    record_intervention(context, pb.INTERVENTION_KIND_MARK_RESOLVED, request, job_ids=[job_id])
     return job_id

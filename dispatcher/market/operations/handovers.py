@@ -68,15 +68,11 @@ from dispatcher.pricing.prices import (
     set_prices,
 )
 from geo.travel.models import scalar_great_circle_m
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import Meeting
-from gig.v1.operations_service_pb2 import Assignment, InterveneRequest
+from gig.v1 import pb
 
 
-@decides(transparency_pb.INTERVENTION_KIND_HAND_OVER_JOB)
-def hand_over_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_HAND_OVER_JOB)
+def hand_over_job(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Pay the courier for their part of a job, and assign the rest to another courier who has agreed to take it."""
     job = state.job(context.item_id)
     if job.state != lifecycle.PICKED_UP:
@@ -86,7 +82,7 @@ def hand_over_job(state: MarketState, request: InterveneRequest, context: Contex
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
     _check_agreement(job.courier_id, require_details(request, "assignment"))
 
-    record_intervention(context, transparency_pb.INTERVENTION_KIND_HAND_OVER_JOB, request, **get_job_fields(job))
+    record_intervention(context, pb.INTERVENTION_KIND_HAND_OVER_JOB, request, **get_job_fields(job))
     place = _get_requested_place(request) or _find_open_handover(job)
     if place is None:
         place = _find_courier_place(state, job, context.live.seen(job.courier_id))
@@ -97,15 +93,15 @@ def hand_over_job(state: MarketState, request: InterveneRequest, context: Contex
     return job.job_id
 
 
-@decides(transparency_pb.INTERVENTION_KIND_HAND_OVER_ROUTE)
-def hand_over_route(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_HAND_OVER_ROUTE)
+def hand_over_route(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Transfer all of a courier's work to another who has agreed to take it, and end their shift without fault."""
     courier = state.courier(context.item_id)
     assignment = require_details(request, "assignment")
     courier_id = courier.courier_id
     offers = get_open_offers(state, courier.offer_id)
     _check_agreement(courier_id, assignment)
-    record_intervention(context, transparency_pb.INTERVENTION_KIND_HAND_OVER_ROUTE, request, courier_id=courier_id)
+    record_intervention(context, pb.INTERVENTION_KIND_HAND_OVER_ROUTE, request, courier_id=courier_id)
 
     offered_jobs = {}
     route = list(courier.plan)
@@ -118,10 +114,10 @@ def hand_over_route(state: MarketState, request: InterveneRequest, context: Cont
 
     held_jobs = [state.jobs[job_id] for job_id in courier.job_ids]
     jobs = []
-    pay = types_pb.Postings()
+    pay = pb.Postings()
     for job in held_jobs:
         if job.state == lifecycle.PICKED_UP:
-            kind = transparency_pb.INTERVENTION_KIND_HAND_OVER_JOB
+            kind = pb.INTERVENTION_KIND_HAND_OVER_JOB
             record_intervention(context, kind, request, job_ids=[job.job_id], client_id=job.client_id)
             place = (
                 _find_open_handover(job)
@@ -131,7 +127,7 @@ def hand_over_route(state: MarketState, request: InterveneRequest, context: Cont
             jobs.append(_take_load(state, job, place, assignment, context))
             pay.MergeFrom(context.events[-1].job_handed_over.postings)
         else:
-            kind = transparency_pb.INTERVENTION_KIND_REASSIGN_JOB
+            kind = pb.INTERVENTION_KIND_REASSIGN_JOB
             record_intervention(context, kind, request, job_ids=[job.job_id], client_id=job.client_id)
             jobs.append(take_job(job, context))
 
@@ -142,7 +138,7 @@ def hand_over_route(state: MarketState, request: InterveneRequest, context: Cont
         try:
             reserve(state, job, request, context)
         except WrongState:  # a conflict with a future booking must not block the handover
-            take_reservation(state, job, transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB, request, context)
+            take_reservation(state, job, pb.INTERVENTION_KIND_UNASSIGN_JOB, request, context)
 
     if state.is_online(courier_id):
         leave_zone_queues(state, courier_id, "went offline", context)
@@ -150,7 +146,7 @@ def hand_over_route(state: MarketState, request: InterveneRequest, context: Cont
     return courier_id
 
 
-def find_meetings(state: MarketState, courier_id: str) -> Iterator[Meeting]:
+def find_meetings(state: MarketState, courier_id: str) -> Iterator[pb.Meeting]:
     """Yield the pending handovers in which a courier is giving or receiving goods.
 
     The outgoing courier no longer has the jobs, so a meeting place at a client's stop is hidden from them.
@@ -182,12 +178,10 @@ def find_meetings(state: MarketState, courier_id: str) -> Iterator[Meeting]:
         gives = courier_id == giver.courier_id
         name = get_profile(state, job.courier_id if gives else giver.courier_id).display_name
         visible_place = None if gives and place.position in client_positions else place
-        yield Meeting(job_id=job_id, colleague_name=name, gives=gives, place=visible_place)
+        yield pb.Meeting(job_id=job_id, colleague_name=name, gives=gives, place=visible_place)
 
 
-def _take_load(
-    state: MarketState, job: job_pb.Job, place: types_pb.Place, assignment: Assignment, context: Context
-) -> job_pb.Job:
+def _take_load(state: MarketState, job: pb.Job, place: pb.Place, assignment: pb.Assignment, context: Context) -> pb.Job:
     """Draft a handover at ``place`` that ends the current courier's part. Return the rest as a standalone job."""
     now_us = context.now_us
     job = copy_message(job)
@@ -222,10 +216,10 @@ def _take_load(
 
 def _give_jobs(
     state: MarketState,
-    jobs: list[job_pb.Job],
-    request: InterveneRequest,
+    jobs: list[pb.Job],
+    request: pb.InterveneRequest,
     context: Context,
-    route: Sequence[job_pb.PlanStop] = (),
+    route: Sequence[pb.PlanStop] = (),
 ) -> None:
     """Assign jobs, or their remaining parts, to the new courier in one offer. ``route`` is the previous stop order."""
     assignment = request.assignment
@@ -247,7 +241,7 @@ def _give_jobs(
             answer_event.offer_answered.ClearField("expected")  # announced times refer to the original pickup
 
 
-def _check_agreement(courier_id: str, assignment: Assignment) -> None:
+def _check_agreement(courier_id: str, assignment: pb.Assignment) -> None:
     """Raise a DispatchError unless another courier has agreed to take over."""
     if courier_id == assignment.courier_id:
         raise WrongState("ALREADY_ASSIGNED", "the courier already has this job", courier_id=courier_id)
@@ -256,12 +250,12 @@ def _check_agreement(courier_id: str, assignment: Assignment) -> None:
         raise InvalidField("assignment.mode", text, "AGREEMENT_REQUIRED")
 
 
-def _add_handover_stop(state: MarketState, job: job_pb.Job, place: types_pb.Place, now_us: int) -> job_pb.Job:
+def _add_handover_stop(state: MarketState, job: pb.Job, place: pb.Place, now_us: int) -> pb.Job:
     """Return a copy of the job with a handover stop inserted and the trip recalculated to include it."""
     ahead = open_stops(job)
     behind = get_route(job)[: -len(ahead)]
     ahead = [stop for stop in ahead if stop.purpose != HANDOVER]
-    handover = job_pb.JobStop(purpose=HANDOVER, place=place, handover_time=timestamp(now_us))
+    handover = pb.JobStop(purpose=HANDOVER, place=place, handover_time=timestamp(now_us))
     new_job = with_route(job, [*behind, handover, *ahead])
     check_stop_count(new_job)
 
@@ -277,27 +271,25 @@ def _add_handover_stop(state: MarketState, job: job_pb.Job, place: types_pb.Plac
     return new_job
 
 
-def _get_requested_place(request: InterveneRequest) -> types_pb.Place | None:
+def _get_requested_place(request: pb.InterveneRequest) -> pb.Place | None:
     return request.handover_place if request.HasField("handover_place") else None
 
 
-def _find_open_handover(job: job_pb.Job) -> types_pb.Place | None:
+def _find_open_handover(job: pb.Job) -> pb.Place | None:
     """Return the handover location if the courier has yet to collect the load from their predecessor."""
     return next((stop.place for stop in open_stops(job) if stop.purpose == HANDOVER), None)
 
 
-def _find_common_place(state: MarketState, jobs: list[job_pb.Job], context: Context) -> types_pb.Place:
+def _find_common_place(state: MarketState, jobs: list[pb.Job], context: Context) -> pb.Place:
     """Return the courier's location. If there are several clients, omit the address, which may belong to one."""
     latest_job = max(jobs, key=lambda job: job.sequence)
     place = _find_courier_place(state, latest_job, context.live.seen(latest_job.courier_id))
     if len({job.client_id for job in jobs}) == 1:
         return place
-    return types_pb.Place(position=place.position)
+    return pb.Place(position=place.position)
 
 
-def _find_courier_place(
-    state: MarketState, job: job_pb.Job, position: commands.PositionUpdate | None
-) -> types_pb.Place:
+def _find_courier_place(state: MarketState, job: pb.Job, position: commands.PositionUpdate | None) -> pb.Place:
     """Return the courier's location. Raise InvalidField if it could reveal their home to the client."""
     if job.kept.keeper:
         text = "is required, because the courier is offline: specify where the next courier collects the goods"
@@ -311,10 +303,10 @@ def _find_courier_place(
     if is_near_home(state, job.courier_id, here):
         text = "is required, because the client sees it and the courier may be at home: specify a meeting place"
         raise InvalidField("handover_place", text, "PLACE_REQUIRED")
-    return types_pb.Place(position=types_pb.Position(latitude=here[0], longitude=here[1]))
+    return pb.Place(position=pb.Position(latitude=here[0], longitude=here[1]))
 
 
-def _measure_served_part(state: MarketState, job: job_pb.Job, new_job: job_pb.Job) -> Served:
+def _measure_served_part(state: MarketState, job: pb.Job, new_job: pb.Job) -> Served:
     """Measure the current courier's route up to the handover in ``new_job``, including time spent at stops."""
     begin = find_last_handover(job)
     end = find_last_handover(new_job)
@@ -326,9 +318,7 @@ def _measure_served_part(state: MarketState, job: job_pb.Job, new_job: job_pb.Jo
     return Served(sum(leg.metres for leg in legs), seconds, max(end - begin - 1, 0))
 
 
-def _price_served_part(
-    state: MarketState, job: job_pb.Job, served_part: Served, now_us: int
-) -> list[types_pb.PriceLine]:
+def _price_served_part(state: MarketState, job: pb.Job, served_part: Served, now_us: int) -> list[pb.PriceLine]:
     """Return the pay lines for the current courier's part, including any top-up to the per-job floor."""
     part = copy_message(extract_courier_part(job))
     lines = prorate(job.pay, part, served_part)
@@ -339,7 +329,7 @@ def _price_served_part(
     return lines if top_up is None else [*lines, top_up]
 
 
-def _build_remaining_job(state: MarketState, new_job: job_pb.Job, min_pay: int, now_us: int) -> job_pb.Job:
+def _build_remaining_job(state: MarketState, new_job: pb.Job, min_pay: int, now_us: int) -> pb.Job:
     """Build a queued job for the trip after the handover, paying the job's tariff but no less than ``min_pay``.
 
     The promise is dropped unless the client set a deadline, because a late delivery is better than none.
@@ -354,9 +344,7 @@ def _build_remaining_job(state: MarketState, new_job: job_pb.Job, min_pay: int, 
         rest.ClearField("promise_time")
     fill_trip(state, rest, now_us)
 
-    trip = job_pb.Job(
-        stops=rest.stops, trip_distance_metres=rest.trip_distance_metres, trip_duration=rest.trip_duration
-    )
+    trip = pb.Job(stops=rest.stops, trip_distance_metres=rest.trip_distance_metres, trip_duration=rest.trip_duration)
     trip.pay.total.currency_code = new_job.pay.total.currency_code
     rates = state.get_job_rules(new_job).rates.get(new_job.kind)
     if rates is not None:
@@ -364,6 +352,6 @@ def _build_remaining_job(state: MarketState, new_job: job_pb.Job, min_pay: int, 
         price_job(trip, *rates, state.get_job_policy(new_job), get_applied_surge(new_job), surcharges)
 
     shortfall = max(min_pay - trip.pay.total.minor_units, 0)
-    append_line(trip.pay, types_pb.PriceLine(kind=CARRIED_OVER, minor_units=shortfall, why=FROM_EARLIER_PRICE))
+    append_line(trip.pay, pb.PriceLine(kind=CARRIED_OVER, minor_units=shortfall, why=FROM_EARLIER_PRICE))
     rest.pay.CopyFrom(trip.pay)
     return rest

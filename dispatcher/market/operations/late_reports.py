@@ -43,34 +43,27 @@ from dispatcher.market.shared.late_work import find_courier_work, find_meter, is
 from dispatcher.market.state.changes import forget_courier
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.events_pb2 import StopReport
-from gig.v1.operations_service_pb2 import InterveneRequest
-from gig.v1.snapshot_pb2 import InterruptedJob
+from gig.v1 import pb
 
 
-@decides(transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT, transparency_pb.INTERVENTION_KIND_REFUSE_REPORT)
-def decide_report(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_ACCEPT_REPORT, pb.INTERVENTION_KIND_REFUSE_REPORT)
+def decide_report(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Accept or reject all of a courier's pending reports for a job."""
     job, late_work = _get_waiting_reports(state, request, context)
-    if request.kind == transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT:
+    if request.kind == pb.INTERVENTION_KIND_ACCEPT_REPORT:
         accept_reports(state, job, late_work, request, context)
     else:
         record_intervention(context, request.kind, request, job_ids=[job.job_id], courier_id=late_work.courier_id)
     return job.job_id
 
 
-def prepare_acceptance(state: MarketState, request: InterveneRequest, context: Context) -> None:
+def prepare_acceptance(state: MarketState, request: pb.InterveneRequest, context: Context) -> None:
     """Draft the next step, if any, that is required before a courier's late reports can be accepted."""
     prepare_late_work(state, *_get_waiting_reports(state, request, context), request, context)
 
 
 def prepare_late_work(
-    state: MarketState, job: job_pb.Job, late_work: InterruptedJob, request: InterveneRequest, context: Context
+    state: MarketState, job: pb.Job, late_work: pb.InterruptedJob, request: pb.InterveneRequest, context: Context
 ) -> None:
     """Draft the next step, if any, that is required before a late delivery report can be accepted.
 
@@ -86,7 +79,7 @@ def prepare_late_work(
         and is_returning(job)
         and (job.follow_up.called_off_by or find_unretried_stops(get_route(job)) == [dropoff])
     ):
-        choice = courier_pb.Progress(step=courier_pb.PROGRESS_STEP_TRY_AGAIN)
+        choice = pb.Progress(step=pb.PROGRESS_STEP_TRY_AGAIN)
         choose_follow_up(state, job, dropoff, choice, by=lifecycle.OPERATOR, at_us=at_us, context=context)
     else:
         _end_if_delivered(state, job, late_work, request, context)
@@ -98,8 +91,8 @@ def find_first_reporter(state: MarketState, job_id: str) -> str:
 
 
 def _get_waiting_reports(
-    state: MarketState, request: InterveneRequest, context: Context
-) -> tuple[job_pb.Job, InterruptedJob]:
+    state: MarketState, request: pb.InterveneRequest, context: Context
+) -> tuple[pb.Job, pb.InterruptedJob]:
     job = get_job_or_past(state, context.item_id, context.past, needs_events=True)
     late_work = find_courier_work(state, job, request.completion.courier_id or find_first_reporter(state, job.job_id))
     if late_work is None or not late_work.waiting:
@@ -113,7 +106,7 @@ def _get_waiting_reports(
 
 
 def _end_if_delivered(
-    state: MarketState, job: job_pb.Job, late_work: InterruptedJob, request: InterveneRequest, context: Context
+    state: MarketState, job: pb.Job, late_work: pb.InterruptedJob, request: pb.InterveneRequest, context: Context
 ) -> None:
     """Cancel an open job if a pending report shows that it was delivered, so that it is not delivered twice.
 
@@ -122,7 +115,7 @@ def _end_if_delivered(
     """
     if PSEUDONYM.fullmatch(job.client_id) or PSEUDONYM.fullmatch(late_work.courier_id):
         raise WrongState("PERSON_ERASED", "the client or the courier of this job has been erased", job_id=job.job_id)
-    if job.outcome == job_pb.JOB_OUTCOME_TAKEN_BACK:
+    if job.outcome == pb.JOB_OUTCOME_TAKEN_BACK:
         text = f"job {job.job_id!r} has been reversed: reject the report, and correct the cash or adjust the pay"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
 
@@ -132,7 +125,7 @@ def _end_if_delivered(
 
 
 def accept_reports(
-    state: MarketState, job: job_pb.Job, late_work: InterruptedJob, request: InterveneRequest, context: Context
+    state: MarketState, job: pb.Job, late_work: pb.InterruptedJob, request: pb.InterveneRequest, context: Context
 ) -> None:
     """Accept the pending reports, update the job and post the resulting cash, pay and fare.
 
@@ -156,15 +149,15 @@ def accept_reports(
     expenses = list_waiting_expenses(late_work)
     new_job.expenses.extend(expenses)
 
-    is_delivered = new_job.outcome == job_pb.JOB_OUTCOME_DELIVERED and new_job.courier_id == late_work.courier_id
+    is_delivered = new_job.outcome == pb.JOB_OUTCOME_DELIVERED and new_job.courier_id == late_work.courier_id
     has_new_bill = is_delivered and _update_prices(state, job, new_job, late_work, history)
-    postings = types_pb.Postings() if is_delivered else _build_remaining_postings(state, job, late_work, new_reports)
+    postings = pb.Postings() if is_delivered else _build_remaining_postings(state, job, late_work, new_reports)
     for expense in expenses:
         postings.MergeFrom(journal.build_expense_postings(job, late_work.courier_id, expense))
     journal.add_to_totals(new_job.money, postings)
     postings.MergeFrom(_take_late_cash(new_job, reports, old_reports, history))
 
-    kind = transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT
+    kind = pb.INTERVENTION_KIND_ACCEPT_REPORT
     record_intervention(context, kind, request, postings, **get_job_fields(job) | {"courier_id": late_work.courier_id})
     acted = context.events[LAST].operator_acted
     acted.work_time.CopyFrom(timestamp(known_end_us(job) if has_ended else context.now_us))
@@ -173,7 +166,7 @@ def accept_reports(
     arrivals = [report for report in late_work.waiting if report.step == ARRIVED and report.stop not in old_reports]
     accepted = [*arrivals, *filter(is_about_bill, late_work.waiting), *reports.values()]
     event = context.add(
-        lost_job_completed=events_pb.LostJobCompleted(job=new_job, courier_id=late_work.courier_id, reports=accepted)
+        lost_job_completed=pb.LostJobCompleted(job=new_job, courier_id=late_work.courier_id, reports=accepted)
     )
     body = event.lost_job_completed
     body.job.sequence = event.sequence
@@ -187,7 +180,7 @@ def accept_reports(
 
 
 def _update_prices(
-    state: MarketState, job: job_pb.Job, new_job: job_pb.Job, late_work: InterruptedJob, history: History
+    state: MarketState, job: pb.Job, new_job: pb.Job, late_work: pb.InterruptedJob, history: History
 ) -> bool:
     """Reprice ``new_job`` from its courier's reports, and return whether it needs to be rebilled.
 
@@ -200,18 +193,18 @@ def _update_prices(
     if ends and not is_own_end:
         _count_expenses_at_door(new_job, history)
 
-    is_corrected = any(iter_interventions(history, transparency_pb.INTERVENTION_KIND_CORRECT_FARE))
+    is_corrected = any(iter_interventions(history, pb.INTERVENTION_KIND_CORRECT_FARE))
     if is_corrected or (is_own_end and meter in (None, job.fare.total.minor_units)):
         return False
 
     end_us = timestamp_us(new_job.end_time)
     if job.state == lifecycle.COMPLETED:  # the end time was estimated by the desk or already reported by the courier
         end_us = min(timestamp_us(ends[LAST].time), end_us) if ends and not is_own_end else 0
-    reprice_ended_job(state, new_job, meter, types_pb.REASON_CODE_METER, end_us)
+    reprice_ended_job(state, new_job, meter, pb.REASON_CODE_METER, end_us)
     return True
 
 
-def _count_expenses_at_door(job: job_pb.Job, history: History) -> None:
+def _count_expenses_at_door(job: pb.Job, history: History) -> None:
     """Mark expenses that the courier submitted before reporting the last stop as due at that stop."""
     reports_us = (
         timestamp_us(event.time)
@@ -226,21 +219,21 @@ def _count_expenses_at_door(job: job_pb.Job, history: History) -> None:
 
 
 def _take_late_cash(
-    job: job_pb.Job, reports: dict[int, StopReport], old_reports: dict[int, StopReport], history: History
-) -> types_pb.Postings:
+    job: pb.Job, reports: dict[int, pb.StopReport], old_reports: dict[int, pb.StopReport], history: History
+) -> pb.Postings:
     """Overwrite the cash at the reported stops and return the postings, making sure that none is posted twice."""
     dropoff = get_dropoff(job)
-    corrections = iter_interventions(history, transparency_pb.INTERVENTION_KIND_CORRECT_CASH)
+    corrections = iter_interventions(history, pb.INTERVENTION_KIND_CORRECT_CASH)
     corrected_stops = [get_stop(job, correction.stop_id or dropoff.stop_id) for correction in corrections]
     corrected_ids = {find_latest_attempt(job, stop).stop_id for stop in corrected_stops}
 
-    postings = types_pb.Postings()
+    postings = pb.Postings()
     for stop_id, report in reports.items():
         # Nothing is due at a return, so any cash there came from a completion with no stop and belongs to the drop-off.
         if stop_id == dropoff.stop_id and report.step == COMPLETED and report.courier_id == job.courier_id:
             for stop in job.stops:
                 if stop.purpose == RETURN and stop.cash_taken.minor_units:
-                    no_cash = StopReport(courier_id=report.courier_id, stop=stop.stop_id)
+                    no_cash = pb.StopReport(courier_id=report.courier_id, stop=stop.stop_id)
                     postings.MergeFrom(take_cash(job, no_cash, stop.cash_taken.minor_units))
 
         if stop_id in corrected_ids:
@@ -256,8 +249,8 @@ def _take_late_cash(
 
 
 def _find_cash_differences(
-    state: MarketState, body: events_pb.LostJobCompleted, late_work: InterruptedJob, now_us: int
-) -> Iterator[StopReport]:
+    state: MarketState, body: pb.LostJobCompleted, late_work: pb.InterruptedJob, now_us: int
+) -> Iterator[pb.StopReport]:
     """Yield a report for each reported or already flagged stop whose cash differs from the bill.
 
     Also include a drop-off that the driver moved without entering a taximeter amount, which only an operator can price.
@@ -270,11 +263,11 @@ def _find_cash_differences(
         is_listed = (job.job_id, stop.stop_id) in state.incidents.cash_differences
         ends_here = is_unpriced and stop.stop_id == job.stops[LAST].stop_id
         if ends_here or (differs_from_due(stop.cash_taken) and (is_listed or stop.stop_id in reported_ids)):
-            yield StopReport(
+            yield pb.StopReport(
                 # The reason was written by the job's courier, so attribute it to them for erasure to find it.
                 courier_id=job.courier_id if stop.cash_taken.reason else body.courier_id,
                 stop=stop.stop_id,
-                step=FAILED if stop.state == job_pb.STOP_STATE_FAILED else COMPLETED,
+                step=FAILED if stop.state == pb.STOP_STATE_FAILED else COMPLETED,
                 cash=stop.cash_taken,
                 time=timestamp(now_us),
                 ends_here=ends_here,
@@ -282,8 +275,8 @@ def _find_cash_differences(
 
 
 def _build_remaining_postings(
-    state: MarketState, job: job_pb.Job, late_work: InterruptedJob, new_reports: dict[int, StopReport]
-) -> types_pb.Postings:
+    state: MarketState, job: pb.Job, late_work: pb.InterruptedJob, new_reports: dict[int, pb.StopReport]
+) -> pb.Postings:
     """Build the postings for late work that does not complete the job, less any amounts already posted or held.
 
     Pay is prorated up to the last reported stop, and the fare up to the last served stop. If the job is still open,
@@ -317,7 +310,7 @@ def _build_remaining_postings(
     )
 
 
-def _undo_call_off(job: job_pb.Job, new_reports: dict[int, StopReport]) -> job_pb.Job:
+def _undo_call_off(job: pb.Job, new_reports: dict[int, pb.StopReport]) -> pb.Job:
     """Return the job with its return removed and fare restored, if the reports show that everything was delivered."""
     resumed_job = remove_call_off(job)
     route = get_route(resumed_job)
@@ -328,25 +321,25 @@ def _undo_call_off(job: job_pb.Job, new_reports: dict[int, StopReport]) -> job_p
 
 
 def _end_stops(
-    state: MarketState, job: job_pb.Job, late_work: InterruptedJob, new_reports: dict[int, StopReport]
+    state: MarketState, job: pb.Job, late_work: pb.InterruptedJob, new_reports: dict[int, pb.StopReport]
 ) -> None:
     """Apply stop reports to a job that ended early. Serving the last stop completes the job."""
-    if job.stops[LAST].state == job_pb.STOP_STATE_SERVED:
+    if job.stops[LAST].state == pb.STOP_STATE_SERVED:
         return
 
     for stop in get_route(job):
         report = new_reports.get(stop.stop_id)
-        if report is not None and stop.state != job_pb.STOP_STATE_SERVED:
+        if report is not None and stop.state != pb.STOP_STATE_SERVED:
             at_us = max(
                 min(timestamp_us(report.time), timestamp_us(job.end_time)),
                 get_previous_step_us(job),
                 timestamp_us(late_work.assign_time),
             )
             stop.end_time.CopyFrom(timestamp(at_us))
-            stop.state = job_pb.STOP_STATE_SERVED if report.step == COMPLETED else job_pb.STOP_STATE_FAILED
+            stop.state = pb.STOP_STATE_SERVED if report.step == COMPLETED else pb.STOP_STATE_FAILED
 
     close_stops(job)
-    if job.stops[LAST].state != job_pb.STOP_STATE_SERVED:
+    if job.stops[LAST].state != pb.STOP_STATE_SERVED:
         return
 
     if job.courier_id != late_work.courier_id or not job.HasField("assign_time"):

@@ -22,9 +22,7 @@ from dispatcher.policy.defaults import with_defaults
 from dispatcher.policy.merging import find_removed_parameters, find_undone_changes
 from geo.zones.documents import BYTE_ORDER_MARK, ZoneError
 from geo.zones.geojson import zones_from_geojson
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.oversight_service_pb2 import SetBlockRequest, SetPolicyRequest, SetZonesRequest
+from gig.v1 import pb
 
 MAX_NOTICE_US = 366 * 86_400 * SECOND
 
@@ -34,8 +32,8 @@ _CAP_LIMITS_US: dict[Literal["start_time", "end_time"], int] = {
 }
 
 
-@decides(SetPolicyRequest)
-def set_policy(state: MarketState, request: SetPolicyRequest, context: Context) -> str:
+@decides(pb.SetPolicyRequest)
+def set_policy(state: MarketState, request: pb.SetPolicyRequest, context: Context) -> str:
     """Publish a policy immediately, or announce it for a later date that respects the current notice period."""
     now_us = context.now_us
     if state.policy.version and request.policy.currency_code != state.policy.currency_code:
@@ -69,7 +67,7 @@ def set_policy(state: MarketState, request: SetPolicyRequest, context: Context) 
 
     if effective_us > now_us:
         context.add(
-            policy_announced=events_pb.PolicyAnnounced(
+            policy_announced=pb.PolicyAnnounced(
                 policy=with_defaults(request.policy),
                 operator_id=request.operator_id,
                 effective_time=timestamp(effective_us),
@@ -82,7 +80,7 @@ def set_policy(state: MarketState, request: SetPolicyRequest, context: Context) 
     return str(state.policy.version + 1)
 
 
-def _check_nothing_undone(request: SetPolicyRequest, latest: policy_pb.Policy) -> None:
+def _check_nothing_undone(request: pb.SetPolicyRequest, latest: pb.Policy) -> None:
     """Raise WrongState if a policy would undo a change that its author has not seen."""
     if rows := find_undone_changes(request.based_on, request.policy, latest):
         changes = ", ".join(f"{parameter} to {value or 'nothing'}" for parameter, value, _, _ in rows)
@@ -91,14 +89,14 @@ def _check_nothing_undone(request: SetPolicyRequest, latest: policy_pb.Policy) -
         )
 
 
-def _check_nothing_removed(new_policy: policy_pb.Policy, latest: policy_pb.Policy) -> None:
+def _check_nothing_removed(new_policy: pb.Policy, latest: pb.Policy) -> None:
     """Raise InvalidField if a policy omits a parameter that is set."""
     if paths := find_removed_parameters(latest, new_policy):
         text = f"send the whole policy, or confirm by setting based_on to it. This would remove {', '.join(paths)}"
         raise InvalidField("policy", text)
 
 
-def _check_caps(state: MarketState, policy: policy_pb.Policy, now_us: int) -> None:
+def _check_caps(state: MarketState, policy: pb.Policy, now_us: int) -> None:
     """Raise InvalidField if an emergency cap starts or ends too far in the future."""
     for index, cap in enumerate(policy.surge.emergency_caps):
         for name, within_us in _CAP_LIMITS_US.items():
@@ -107,7 +105,7 @@ def _check_caps(state: MarketState, policy: policy_pb.Policy, now_us: int) -> No
                 check_at_most(state, field, timestamp_us(getattr(cap, name)), now_us + within_us, "CAP_TOO_FAR")
 
 
-def _differs_in_emergency_caps_alone(current_policy: policy_pb.Policy, new_policy: policy_pb.Policy) -> bool:
+def _differs_in_emergency_caps_alone(current_policy: pb.Policy, new_policy: pb.Policy) -> bool:
     """Return whether the policies differ only in their emergency caps, which can be changed without notice."""
     comparable = with_defaults(new_policy)
     comparable.version = current_policy.version
@@ -116,19 +114,19 @@ def _differs_in_emergency_caps_alone(current_policy: policy_pb.Policy, new_polic
     return bool(comparable == current_policy)
 
 
-def enforce(state: MarketState, new_policy: policy_pb.Policy, operator_id: str, drafts: Drafts) -> None:
+def enforce(state: MarketState, new_policy: pb.Policy, operator_id: str, drafts: Drafts) -> None:
     """Put a policy into force, with the next version number and this release's defaults."""
     policy = with_defaults(new_policy)
     policy.version = state.policy.version + 1
 
     digest = state.roads.digest
-    body = events_pb.PolicySet(policy=policy, operator_id=operator_id, roads_digest=digest, keeps_terms=True)
+    body = pb.PolicySet(policy=policy, operator_id=operator_id, roads_digest=digest, keeps_terms=True)
     body.time_zone_rules = read_zone_rules(policy.time_zone)
     drafts.add(policy_set=body)
 
 
-@decides(SetZonesRequest)
-def set_zones(state: MarketState, request: SetZonesRequest, context: Context) -> str:
+@decides(pb.SetZonesRequest)
+def set_zones(state: MarketState, request: pb.SetZonesRequest, context: Context) -> str:
     """Replace all zones. Raise WrongState if the caller's edit is based on an outdated version."""
     if request.based_on not in (0, state.zones_sequence):
         text = "the zones have changed since you loaded them: reload them and make your changes again"
@@ -141,15 +139,13 @@ def set_zones(state: MarketState, request: SetZonesRequest, context: Context) ->
     check_priced_zones_stay(state, zones)
 
     # Log the repaired document so that parsing it again produces the same zones.
-    body = events_pb.ZonesSet(
-        geojson=zones.document, operator_id=request.operator_id, previous_sequence=state.zones_sequence
-    )
+    body = pb.ZonesSet(geojson=zones.document, operator_id=request.operator_id, previous_sequence=state.zones_sequence)
     context.add(zones_set=body)
     return str(len(zones.zones))
 
 
-@decides(SetBlockRequest)
-def set_block(state: MarketState, request: SetBlockRequest, context: Context) -> str:
+@decides(pb.SetBlockRequest)
+def set_block(state: MarketState, request: pb.SetBlockRequest, context: Context) -> str:
     """Block or unblock a client-courier pair. Blocking ends their open offer and reservations, but not active jobs.
 
     If either person was erased while blocked, the block is stored under their pseudonym and can still be lifted.
@@ -161,7 +157,7 @@ def set_block(state: MarketState, request: SetBlockRequest, context: Context) ->
     pairs = blocks or [(request.client_id, request.courier_id)]
     for client_id, courier_id in pairs:
         context.add(
-            pair_blocked=events_pb.PairBlocked(
+            pair_blocked=pb.PairBlocked(
                 client_id=client_id,
                 courier_id=courier_id,
                 blocked=request.blocked,
@@ -179,7 +175,5 @@ def set_block(state: MarketState, request: SetBlockRequest, context: Context) ->
 
         for job_id in sorted(state.reserved.get(request.courier_id, ())):
             if state.jobs[job_id].client_id == request.client_id:
-                end_reservation_or_offer(
-                    state, state.jobs[job_id], events_pb.RESERVATION_END_UNASSIGNED, reason, context
-                )
+                end_reservation_or_offer(state, state.jobs[job_id], pb.RESERVATION_END_UNASSIGNED, reason, context)
     return pairs[0][1]

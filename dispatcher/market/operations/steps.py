@@ -42,17 +42,11 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.pricing.prices import METER, set_final_fare
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.operations_service_pb2 import Completion, InterveneRequest
-from gig.v1.snapshot_pb2 import InterruptedJob
+from gig.v1 import pb
 
 
-@decides(transparency_pb.INTERVENTION_KIND_COMPLETE_JOB, transparency_pb.INTERVENTION_KIND_RECORD_STEP)
-def complete_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
+@decides(pb.INTERVENTION_KIND_COMPLETE_JOB, pb.INTERVENTION_KIND_RECORD_STEP)
+def complete_job(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Draft a step as if the courier had reported it. The operator vouches for it, so no code or proof is required."""
     completion = request.completion
     step = request.completion.step or COMPLETED
@@ -77,9 +71,9 @@ def complete_job(state: MarketState, request: InterveneRequest, context: Context
     previous_us = get_previous_step_us(job)
     at_us = _validate_step_time(state, completion, previous_us, context.now_us)
 
-    kind = transparency_pb.INTERVENTION_KIND_RECORD_STEP
+    kind = pb.INTERVENTION_KIND_RECORD_STEP
     if completes_job:
-        kind = transparency_pb.INTERVENTION_KIND_COMPLETE_JOB
+        kind = pb.INTERVENTION_KIND_COMPLETE_JOB
     fails_one_stop = step == FAILED and (completion.nobody_there or completion.stop)
     record_intervention(
         context,
@@ -93,7 +87,7 @@ def complete_job(state: MarketState, request: InterveneRequest, context: Context
     )
 
     if completion.HasField("meter_minor_units"):
-        context.add(stop_changed=events_pb.StopChanged(job=job, plan=state.couriers[job.courier_id].plan))
+        context.add(stop_changed=pb.StopChanged(job=job, plan=state.couriers[job.courier_id].plan))
 
     is_timed = completion.HasField("occurred_time")
     job = draft_reported_cash(state, job, report, at_us, context, "completion", is_timed=is_timed)
@@ -112,14 +106,14 @@ def complete_job(state: MarketState, request: InterveneRequest, context: Context
     return job.job_id
 
 
-def prepare_completion(state: MarketState, request: InterveneRequest, context: Context) -> None:
+def prepare_completion(state: MarketState, request: pb.InterveneRequest, context: Context) -> None:
     """Draft the next preparatory step, if any, before an operator records progress on a job.
 
     If the progress counts as a late report that delivers the job, cancel the open job. If the last courier was
     unassigned after losing contact, restore the job to them, just as their own report would.
     """
     completion = request.completion
-    if request.kind == transparency_pb.INTERVENTION_KIND_RECORD_STEP and not completion.step:
+    if request.kind == pb.INTERVENTION_KIND_RECORD_STEP and not completion.step:
         raise InvalidField("completion.step", "is required: to complete the whole job, use COMPLETE_JOB")
     if completion.cash_reason and not completion.HasField("cash_minor_units"):
         raise InvalidField("completion.cash_minor_units", "is required with cash_reason: enter the cash collected")
@@ -140,15 +134,15 @@ def prepare_completion(state: MarketState, request: InterveneRequest, context: C
     get_stop(job, completion.stop or PICKUP_ID, "completion.stop")
     _validate_step_time(state, completion, timestamp_us(interrupted.assign_time), context.now_us)
 
-    progress = courier_pb.Progress(job_id=job.job_id, step=courier_pb.PROGRESS_STEP_PICKED_UP)
-    courier_request = courier_pb.ReportProgressRequest(courier_id=interrupted.courier_id, progress=progress)
+    progress = pb.Progress(job_id=job.job_id, step=pb.PROGRESS_STEP_PICKED_UP)
+    courier_request = pb.ReportProgressRequest(courier_id=interrupted.courier_id, progress=progress)
     return_job(state, interrupted, courier_request, position=None, context=context)
 
 
-def _build_progress(request: InterveneRequest) -> courier_pb.Progress:
+def _build_progress(request: pb.InterveneRequest) -> pb.Progress:
     """Build the progress report that the courier would have sent."""
     completion = request.completion
-    return courier_pb.Progress(
+    return pb.Progress(
         step=completion.step or COMPLETED,
         stop=completion.stop,
         occurred_time=completion.occurred_time if completion.HasField("occurred_time") else None,
@@ -162,8 +156,8 @@ def _build_progress(request: InterveneRequest) -> courier_pb.Progress:
 
 
 def _add_late_step(
-    state: MarketState, job: job_pb.Job, request: InterveneRequest, context: Context
-) -> InterruptedJob | None:
+    state: MarketState, job: pb.Job, request: pb.InterveneRequest, context: Context
+) -> pb.InterruptedJob | None:
     """Treat the step as a late report if it ends a stop that is no longer in the courier's plan.
 
     Returns:
@@ -182,7 +176,7 @@ def _add_late_step(
         return None
 
     report = build_stop_report(state, job, courier_id, progress, now_us, "completion")
-    is_open = courier_id == holder_id and get_stop(job, report.stop).state == job_pb.STOP_STATE_OPEN
+    is_open = courier_id == holder_id and get_stop(job, report.stop).state == pb.STOP_STATE_OPEN
     if is_open or report.step not in (COMPLETED, FAILED) or not adds_information(late_work.recorded, report, progress):
         return None
 
@@ -199,7 +193,7 @@ def _add_late_step(
     return late_work
 
 
-def _check_not_reported(job: job_pb.Job, work: InterruptedJob, stop_id: int) -> None:
+def _check_not_reported(job: pb.Job, work: pb.InterruptedJob, stop_id: int) -> None:
     """Raise WrongState if the job has ended and the courier has already reported this stop as completed."""
     is_own_end = lifecycle.is_completed_by_courier(job)
     # Only late reports have a courier ID here. The others are derived from the job's stops.
@@ -210,11 +204,11 @@ def _check_not_reported(job: job_pb.Job, work: InterruptedJob, stop_id: int) -> 
         raise WrongState("COURIER_REPORTED", text, job_id=job.job_id)
 
 
-def _check_meter(state: MarketState, job: job_pb.Job, completion: Completion, work: InterruptedJob | None) -> None:
+def _check_meter(state: MarketState, job: pb.Job, completion: pb.Completion, work: pb.InterruptedJob | None) -> None:
     """Raise a DispatchError unless the step completes a metered ride that has no conflicting final fare."""
     field = "completion.meter_minor_units"
     ends_job = completion.step in (0, COMPLETED) and completion.stop in (0, job.stops[LAST].stop_id)
-    if job.kind != types_pb.JOB_KIND_RIDE or not ends_job:
+    if job.kind != pb.JOB_KIND_RIDE or not ends_job:
         raise InvalidField(field, "is only allowed with the step that completes a ride", "STOP_STEP")
     check_taximeter(state, job)
 
@@ -230,7 +224,7 @@ def _check_meter(state: MarketState, job: job_pb.Job, completion: Completion, wo
         raise InvalidField(field, text, "METER_REPORTED")
 
 
-def _check_held(job: job_pb.Job, courier_id: str) -> None:
+def _check_held(job: pb.Job, courier_id: str) -> None:
     """Raise a DispatchError unless the job is in progress and assigned to ``courier_id``, if one is given."""
     if courier_id not in ("", job.courier_id):
         raise InvalidField("completion.courier_id", "never had this job, or this step is already recorded for them")
@@ -245,7 +239,7 @@ def _check_held(job: job_pb.Job, courier_id: str) -> None:
     raise WrongState("JOB_STATE", text, job_id=job.job_id, state=lifecycle.state_name(job.state))
 
 
-def _validate_step_time(state: MarketState, completion: Completion, previous_us: int, now_us: int) -> int:
+def _validate_step_time(state: MarketState, completion: pb.Completion, previous_us: int, now_us: int) -> int:
     """Return the step's time, defaulting to now. Raise InvalidField if it is before ``previous_us`` or after now."""
     if not completion.HasField("occurred_time"):
         return now_us
@@ -259,9 +253,9 @@ def _validate_step_time(state: MarketState, completion: Completion, previous_us:
     return occurred_us
 
 
-def _pick_up(job: job_pb.Job, at_us: int, drafts: Drafts) -> job_pb.Job:
+def _pick_up(job: pb.Job, at_us: int, drafts: Drafts) -> pb.Job:
     """Draft an unreported pickup at an estimated time, and return an updated copy of the job."""
-    event = drafts.add(job_picked_up=events_pb.JobPickedUp(job_id=job.job_id, courier_id=job.courier_id))
+    event = drafts.add(job_picked_up=pb.JobPickedUp(job_id=job.job_id, courier_id=job.courier_id))
     _mark_as_recorded(event, at_us)
 
     job = copy_message(job)
@@ -269,13 +263,13 @@ def _pick_up(job: job_pb.Job, at_us: int, drafts: Drafts) -> job_pb.Job:
     return job
 
 
-def _mark_as_recorded(event: events_pb.Event, at_us: int) -> None:
+def _mark_as_recorded(event: pb.Event, at_us: int) -> None:
     """Mark a step's event as recorded by an operator, and set the time at which the step happened."""
     kind = event.WhichOneof("body")
     if kind not in STEPS:
         return
 
     step = getattr(event, kind)
-    step.occurred.CopyFrom(events_pb.Occurred(time=timestamp(at_us), by_operator=True))
-    if isinstance(step, events_pb.JobFailed | events_pb.JobCancelled):
+    step.occurred.CopyFrom(pb.Occurred(time=timestamp(at_us), by_operator=True))
+    if isinstance(step, pb.JobFailed | pb.JobCancelled):
         step.by = lifecycle.OPERATOR

@@ -18,15 +18,10 @@ from dispatcher.market.shared.interventions import record_intervention
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import months_pb2 as months_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.operations_service_pb2 import SettleAccountRequest
+from gig.v1 import pb
 
 
-def book(state: MarketState, events: Sequence[events_pb.Event]) -> None:
+def book(state: MarketState, events: Sequence[pb.Event]) -> None:
     """Mark which of a decision's postings go on account, meaning that they remain outstanding until settled.
 
     Every decision with postings goes through this function. ``state`` is the state before its events are applied.
@@ -47,7 +42,7 @@ def book(state: MarketState, events: Sequence[events_pb.Event]) -> None:
             body.postings.on_account = True
 
 
-def _find_job(state: MarketState, job_id: str, events: Sequence[events_pb.Event]) -> job_pb.Job | None:
+def _find_job(state: MarketState, job_id: str, events: Sequence[pb.Event]) -> pb.Job | None:
     """Return a job from memory or, if it has been evicted, from the event that contains it."""
     if not job_id or job_id in state.jobs:
         return state.jobs.get(job_id)
@@ -59,7 +54,7 @@ def _find_job(state: MarketState, job_id: str, events: Sequence[events_pb.Event]
     return None
 
 
-def _is_on_account(state: MarketState, job: job_pb.Job | None, postings: types_pb.Postings) -> bool:
+def _is_on_account(state: MarketState, job: pb.Job | None, postings: pb.Postings) -> bool:
     """Return whether postings remain outstanding until an operator settles them.
 
     A cash job's postings, except adjustments, go on account because its client cannot be charged immediately. Other
@@ -79,14 +74,14 @@ def _is_on_account(state: MarketState, job: job_pb.Job | None, postings: types_p
 
 # Maps a request's ``(release, net)`` flags to the intervention kind and the ledger line kind.
 _KINDS = {
-    (False, False): (transparency_pb.INTERVENTION_KIND_SETTLE_ACCOUNT, accounts.SETTLEMENT),
-    (True, False): (transparency_pb.INTERVENTION_KIND_RELEASE_ACCOUNT, accounts.WRITE_OFF),
-    (False, True): (transparency_pb.INTERVENTION_KIND_NET_ACCOUNTS, accounts.NETTING),
+    (False, False): (pb.INTERVENTION_KIND_SETTLE_ACCOUNT, accounts.SETTLEMENT),
+    (True, False): (pb.INTERVENTION_KIND_RELEASE_ACCOUNT, accounts.WRITE_OFF),
+    (False, True): (pb.INTERVENTION_KIND_NET_ACCOUNTS, accounts.NETTING),
 }
 
 
-@decides(SettleAccountRequest)
-def settle_account(state: MarketState, request: SettleAccountRequest, context: Context) -> str:
+@decides(pb.SettleAccountRequest)
+def settle_account(state: MarketState, request: pb.SettleAccountRequest, context: Context) -> str:
     """Record a payment, write-off or netting on an account, and return the decision ID."""
     balances = accounts.get_account_balances(state.payments.balances, request.person_id)
     if not balances:
@@ -123,7 +118,7 @@ def settle_month(state: MarketState, request: commands.SettleMonth, context: Con
         if call.net and (seen_period.person_id, other_account) in open_periods:
             periods[other_account] = open_periods.pop((seen_period.person_id, other_account))
 
-        entry = SettleAccountRequest(
+        entry = pb.SettleAccountRequest(
             operator_id=call.operator_id,
             reason=call.reason,
             person_id=seen_period.person_id,
@@ -134,7 +129,7 @@ def settle_month(state: MarketState, request: commands.SettleMonth, context: Con
             release=call.release,
             net=call.net,
         )
-        settled_month = months_pb.SettledMonth(
+        settled_month = pb.SettledMonth(
             month=month.name,
             start_time=timestamp(month.start_us),
             end_time=timestamp(month.end_us),
@@ -151,10 +146,10 @@ def settle_month(state: MarketState, request: commands.SettleMonth, context: Con
 def _record_entry(
     state: MarketState,
     drafts: Drafts,
-    entry: SettleAccountRequest,
-    balances: Counter[types_pb.Account.ValueType],
+    entry: pb.SettleAccountRequest,
+    balances: Counter[pb.Account.ValueType],
     amount_field: str,
-    month: months_pb.SettledMonth | None = None,
+    month: pb.SettledMonth | None = None,
 ) -> str:
     """Draft a payment, write-off or netting, and return the decision ID.
 
@@ -179,13 +174,13 @@ def _record_entry(
 
     sign = 1 if entry.direction == accounts.PERSON_PAYS else -1
     max_amount = -sign * balances[entry.account]
-    counter_posting = types_pb.Posting(account=PLATFORM)
+    counter_posting = pb.Posting(account=PLATFORM)
     if entry.net:
-        counter_posting = types_pb.Posting(account=accounts.NETS_AGAINST.get(entry.account), holder_id=entry.person_id)
+        counter_posting = pb.Posting(account=accounts.NETS_AGAINST.get(entry.account), holder_id=entry.person_id)
         max_amount = min(max_amount, sign * balances[counter_posting.account])
     _check_amount(entry, max_amount, balances, amount_field, currency)
 
-    posting = types_pb.Posting(
+    posting = pb.Posting(
         account=entry.account,
         holder_id=entry.person_id,
         minor_units=sign * entry.minor_units,
@@ -199,7 +194,7 @@ def _record_entry(
         drafts,
         kind,
         entry,
-        types_pb.Postings(currency_code=currency, transfers=[posting, counter_posting]),
+        pb.Postings(currency_code=currency, transfers=[posting, counter_posting]),
         person_id=entry.person_id,
         courier_id=entry.person_id if entry.account in (COURIER, accounts.COURIER_CASH) else "",
         account=entry.account,
@@ -209,15 +204,15 @@ def _record_entry(
     )
 
 
-def _get_direction(balance: int) -> types_pb.PaymentDirection.ValueType:
+def _get_direction(balance: int) -> pb.PaymentDirection.ValueType:
     """Return the direction of the payment that would settle a balance."""
     return accounts.PLATFORM_PAYS if balance > 0 else accounts.PERSON_PAYS
 
 
 def _check_amount(
-    entry: SettleAccountRequest,
+    entry: pb.SettleAccountRequest,
     max_amount: int,
-    balances: Counter[types_pb.Account.ValueType],
+    balances: Counter[pb.Account.ValueType],
     amount_field: str,
     currency: str,
 ) -> None:
@@ -235,14 +230,14 @@ def _check_amount(
         raise InvalidField(amount_field, text, "SETTLEMENT_TOO_HIGH")
 
 
-def _format_open_accounts(balances: Counter[types_pb.Account.ValueType], currency: str) -> str:
+def _format_open_accounts(balances: Counter[pb.Account.ValueType], currency: str) -> str:
     """Format the open accounts for an error message, with the request values needed to settle each one."""
     descriptions = []
     for account, balance in balances.items():
-        direction = types_pb.PaymentDirection.Name(_get_direction(balance))
+        direction = pb.PaymentDirection.Name(_get_direction(balance))
         amount = abs(balance)
         descriptions.append(
-            f"{types_pb.Account.Name(account)}, {direction}, {amount} ({money.format_money(amount, currency)})"
+            f"{pb.Account.Name(account)}, {direction}, {amount} ({money.format_money(amount, currency)})"
         )
     return "Open accounts: " + "; ".join(descriptions)
 
@@ -264,7 +259,7 @@ def reverse_entry(state: MarketState, request: commands.ReverseEntry, context: C
     month = resolve_month(intervention.settled_month.month, state.time_zone, timestamp_us(entry.time))
     return record_intervention(
         context,
-        transparency_pb.INTERVENTION_KIND_REVERSE_ENTRY,
+        pb.INTERVENTION_KIND_REVERSE_ENTRY,
         call,
         postings,
         person_id=intervention.person_id,

@@ -29,10 +29,7 @@ from dispatcher.market.travel.whereabouts import (
 )
 from dispatcher.pricing.floors import TIME_ONLINE
 from geo.units import Bools, Floats, Ints, Point, from_e7_array
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from matching.loads import has_room
 
 # The shortest leg that GPS fixes can verify, in metres.
@@ -51,7 +48,7 @@ class Finding:
     """The ``share`` of a job's work that the evidence supports, from 0 to 1, and the ``facts`` that reduce it."""
 
     share: float
-    facts: tuple[transparency_pb.ImplausibleFact, ...] = ()
+    facts: tuple[pb.ImplausibleFact, ...] = ()
 
 
 class JobTrail:
@@ -60,7 +57,7 @@ class JobTrail:
     Stops are identified by their index in the job's route. Times are market time in microseconds.
     """
 
-    def __init__(self, state: MarketState, job: job_pb.Job, odometer: Odometer, now_us: int) -> None:
+    def __init__(self, state: MarketState, job: pb.Job, odometer: Odometer, now_us: int) -> None:
         self._state = state
         self.job = job
         self._odometer = odometer
@@ -74,7 +71,7 @@ class JobTrail:
 
         # If no evidence has been recorded for the job, start from its first stop.
         self.record = copy_message(
-            state.payments.evidence.get(job.job_id) or events_pb.JobEvidence(time=timestamp(self._picked_up_us))
+            state.payments.evidence.get(job.job_id) or pb.JobEvidence(time=timestamp(self._picked_up_us))
         )
 
     def leave(self, stop: int, at_us: int) -> None:
@@ -138,16 +135,14 @@ class JobTrail:
         """Check that the courier drove the trip. If there is no verifiable trip, any movement is enough."""
         trip_m = self._legs_m(self._last_stop) if self._picked_up_us else 0
         if not trip_m and not self._odometer.has_moved(self.job):
-            return Finding(0.0, (transparency_pb.ImplausibleFact(check=transparency_pb.PLAUSIBILITY_CHECK_ODOMETER),))
+            return Finding(0.0, (pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_ODOMETER),))
 
         remaining_m = trip_m - self._driven_m(self._last_stop)
         if remaining_m < 1:
             return Finding(1.0)
 
         elapsed = duration(max(self._now_us - self._picked_up_us, 0))
-        fact = transparency_pb.ImplausibleFact(
-            check=transparency_pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS, metres=remaining_m, elapsed=elapsed
-        )
+        fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS, metres=remaining_m, elapsed=elapsed)
         return Finding(1 - remaining_m / trip_m, (fact,))
 
     def _assess_time(self, *, is_abandoned: bool) -> Finding:
@@ -161,7 +156,7 @@ class JobTrail:
         engaged_us = max(spent_us, self._state.clocks[job.courier_id].unchecked_until(courier.state, self._now_us))
 
         # Allow for a slow vehicle type and its routes, but ignore self-reported speed, or couriers could set the limit.
-        vehicle = courier_pb.CourierProfile(vehicle_type=courier.profile.vehicle_type)
+        vehicle = pb.CourierProfile(vehicle_type=courier.profile.vehicle_type)
         vehicle_pace = self._state.vehicles.pace(vehicle, assigned_us)
         driving_us = sum(courier_legs_us(self._state, job, job.courier_id, assigned_us, vehicle_pace))
         slower_us = max(driving_us - (trip_us - duration_us(job.stop_duration)), 0)
@@ -176,9 +171,7 @@ class JobTrail:
             ordinary_us = min(ordinary_us, engaged_us - self._odometer.unshown_us(assigned_us, self._now_us))
 
         if engaged_us > ordinary_us:
-            fact = transparency_pb.ImplausibleFact(
-                check=transparency_pb.PLAUSIBILITY_CHECK_DURATION, elapsed=duration(engaged_us - ordinary_us)
-            )
+            fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_DURATION, elapsed=duration(engaged_us - ordinary_us))
             return Finding(ordinary_us / engaged_us, (fact,))
         return Finding(1.0)
 
@@ -271,7 +264,7 @@ def _find_arrival(metres: Floats, at_stop_m: float) -> int:
 # --- Ride pickups
 
 
-def measure_pickup_absence_us(state: MarketState, job: job_pb.Job, until_us: int, from_us: int = 0) -> int:
+def measure_pickup_absence_us(state: MarketState, job: pb.Job, until_us: int, from_us: int = 0) -> int:
     """Return for how long GPS does not show a ride's driver at the pickup, since ``from_us`` or their reported arrival.
 
     The result is 0 for other jobs, and in a market without phones.
@@ -284,7 +277,7 @@ def measure_pickup_absence_us(state: MarketState, job: job_pb.Job, until_us: int
     return measure_absence_us(state, job, FIRST, get_trail(state, job.courier_id), from_us, max(until_us, from_us))
 
 
-def confirm_arrival(state: MarketState, job: job_pb.Job, now_us: int) -> job_pb.Job:
+def confirm_arrival(state: MarketState, job: pb.Job, now_us: int) -> pb.Job:
     """Return the job with its arrival at the pickup as far as GPS supports it, for judging fault.
 
     The arrival is later by the time that the driver was absent. If that is most of the wait, they have not arrived.

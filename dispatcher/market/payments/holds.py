@@ -12,10 +12,7 @@ from dispatcher.market.shared.plausibility import draft_flag
 from dispatcher.market.shared.review_procedure import open_review
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 
 @dataclass(slots=True)
@@ -31,18 +28,18 @@ class Hold:
     """
 
     courier_id: str
-    job: job_pb.Job | None = None
-    pay: list[types_pb.PriceLine] = field(default_factory=list)
-    charges: list[types_pb.PriceLine] = field(default_factory=list)
-    facts: list[transparency_pb.ImplausibleFact] = field(default_factory=list)
+    job: pb.Job | None = None
+    pay: list[pb.PriceLine] = field(default_factory=list)
+    charges: list[pb.PriceLine] = field(default_factory=list)
+    facts: list[pb.ImplausibleFact] = field(default_factory=list)
 
 
-def draft_hold(state: MarketState, hold: Hold, postings: types_pb.Postings, now_us: int, drafts: Drafts) -> None:
+def draft_hold(state: MarketState, hold: Hold, postings: pb.Postings, now_us: int, drafts: Drafts) -> None:
     """Add reversals of the held lines to ``postings``, then draft a flag and open a separate review for it."""
     currency = state.policy.currency_code
-    job = hold.job or job_pb.Job()
-    held_pay = types_pb.Money(minor_units=sum(line.minor_units for line in hold.pay), currency_code=currency)
-    flag = transparency_pb.ProgressFlag(courier_id=hold.courier_id, job_id=job.job_id, facts=hold.facts, held=held_pay)
+    job = hold.job or pb.Job()
+    held_pay = pb.Money(minor_units=sum(line.minor_units for line in hold.pay), currency_code=currency)
+    flag = pb.ProgressFlag(courier_id=hold.courier_id, job_id=job.job_id, facts=hold.facts, held=held_pay)
     flag_body, review = draft_flag(state, flag, drafts)
 
     review.held_pay.extend(hold.pay)
@@ -56,7 +53,7 @@ def draft_hold(state: MarketState, hold: Hold, postings: types_pb.Postings, now_
     flag_body.review_id = open_review(state, drafts, now_us, review).review_id
 
 
-def drop_superseded_lines(review: transparency_pb.Review, job: job_pb.Job) -> None:
+def drop_superseded_lines(review: pb.Review, job: pb.Job) -> None:
     """Remove a review's held lines if they have been superseded by a corrected bill.
 
     Expenses are kept unless the delivery was reversed. A previous courier's pay is always kept.
@@ -64,7 +61,7 @@ def drop_superseded_lines(review: transparency_pb.Review, job: job_pb.Job) -> No
     if review.decision_id not in job.superseded_hold_ids:
         return
 
-    keeps_expenses = job.outcome != job_pb.JOB_OUTCOME_TAKEN_BACK
+    keeps_expenses = job.outcome != pb.JOB_OUTCOME_TAKEN_BACK
     is_billed_courier = review.subject_id == job.courier_id
     for lines in (review.held_charges, review.held_pay) if is_billed_courier else (review.held_charges,):
         expenses = [copy_message(line) for line in lines if keeps_expenses and line.kind == journal.EXPENSE]
@@ -72,11 +69,11 @@ def drop_superseded_lines(review: transparency_pb.Review, job: job_pb.Job) -> No
         lines.extend(expenses)
 
 
-def fill_release(state: MarketState, event: events_pb.Event, past: commands.PastJob | None) -> None:
+def fill_release(state: MarketState, event: pb.Event, past: commands.PastJob | None) -> None:
     """Release or forfeit a decided review's held money by updating the event's postings and job."""
     body = event.review_decided
     review = body.review
-    postings = types_pb.Postings()
+    postings = pb.Postings()
     if review.job_id:
         body.job.CopyFrom(get_job_or_past(state, review.job_id, past))
         body.job.sequence = event.sequence
@@ -84,7 +81,7 @@ def fill_release(state: MarketState, event: events_pb.Event, past: commands.Past
     if body.job.HasField("replaced_by"):  # reversing the delivery also reversed the hold
         return
 
-    if review.outcome == transparency_pb.REVIEW_OUTCOME_OVERTURNED:
+    if review.outcome == pb.REVIEW_OUTCOME_OVERTURNED:
         postings = journal.build_release_postings(
             review, body.job.client_id, state.policy.currency_code, state.policy.tax_basis_points
         )
@@ -98,7 +95,7 @@ def fill_release(state: MarketState, event: events_pb.Event, past: commands.Past
     journal.add_to_totals(totals, postings)
 
     # A contest concerns money that was already denied, so it is no longer counted as held.
-    if review.kind == transparency_pb.REVIEW_KIND_CONTEST:
+    if review.kind == pb.REVIEW_KIND_CONTEST:
         refused_change = -min(amount, totals.refused_minor_units) if postings.legs else 0
     else:
         totals.held_minor_units = max(totals.held_minor_units - amount, 0)

@@ -35,10 +35,7 @@ from dispatcher.pricing.tariffs import (
 )
 from geo.positions.presence import Reach, Sightings, remove_outliers
 from geo.units import Point
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # Movement of less than this many metres could be GPS jitter from a stationary phone.
 JITTER_M = 200
@@ -56,7 +53,7 @@ MAX_SPEED_MPS = 40.0
 POSITION_ERROR_M = 300
 
 
-def build_reach(policy: policy_pb.Policy) -> Reach:
+def build_reach(policy: pb.Policy) -> Reach:
     """Build the model of how far a courier can plausibly travel in a given time."""
     return Reach(MAX_SPEED_MPS, POSITION_ERROR_M, policy.travel.HasField("planar"))
 
@@ -117,7 +114,7 @@ class Odometer:
         if logged_us < sightings.times_us.min(initial=now_us):
             sightings = sightings.with_position(logged_us, *state.columns.last_point(number))
 
-        reading = copy_message(state.clocks[courier_id].odometer or events_pb.OdometerReading())
+        reading = copy_message(state.clocks[courier_id].odometer or pb.OdometerReading())
         *steps, self.total = self._accumulate(
             sightings.since(timestamp_us(reading.time)), reading.metres, reading.seconds
         )
@@ -132,7 +129,7 @@ class Odometer:
         reading.used_metres = self.total.metres - metres
         reading.used_seconds = self.total.seconds - seconds
 
-    def has_moved(self, job: job_pb.Job) -> bool:
+    def has_moved(self, job: pb.Job) -> bool:
         """Return whether the courier has moved since they accepted a job."""
         return self._measure_since(timestamp_us(job.assign_time)).metres > 0
 
@@ -145,7 +142,7 @@ class Odometer:
             total_us += max(gap_end_us - gap_start_us, 0)
         return total_us
 
-    def draw(self, job: job_pb.Job, amount: int) -> int:
+    def draw(self, job: pb.Job, amount: int) -> int:
         """Consume enough unused distance and time to justify paying ``amount`` for a job.
 
         Returns:
@@ -215,13 +212,13 @@ class Odometer:
         yield OdometerTotals(metres, seconds, self._now_us)
 
 
-def _compute_worth(state: MarketState, job: job_pb.Job, metres: int, seconds: int) -> int:
+def _compute_worth(state: MarketState, job: pb.Job, metres: int, seconds: int) -> int:
     """Return the pay for a distance and time under a job's tariff or floors, whichever is higher, in minor units.
 
     The amount ramps up from 0 over the first JITTER_M, so that extra jobs cannot earn base pay for the same distance.
     """
     policy = state.policies_since(job.policy_version)[0]
-    tariff = state.pay_tariff(job) or policy_pb.Tariff()
+    tariff = state.pay_tariff(job) or pb.Tariff()
     rates = to_rates(tariff, policy.currency_code)
     if is_flat(job.pay.lines):
         rates = to_flat_rates(rates)
@@ -231,7 +228,7 @@ def _compute_worth(state: MarketState, job: job_pb.Job, metres: int, seconds: in
     trip_m = max(job.trip_distance_metres, metres, 1)
     planned_s = sum(leg.seconds for leg in get_priced_legs(job)) * metres // trip_m
     extra_stops = min(len(get_route(job)) - 2, metres // JITTER_M)
-    by_tariff = fill_price(types_pb.Price(), rates, metres, max(seconds, planned_s), extra_stops)
+    by_tariff = fill_price(pb.Price(), rates, metres, max(seconds, planned_s), extra_stops)
 
     fixed_pay = sum(line.minor_units for line in job.pay.lines if line.kind in (ZONE, URGENT))
     by_tariff += fixed_pay * metres // trip_m

@@ -21,20 +21,16 @@ from dispatcher.market.shared.review_procedure import holds_money
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context
 from dispatcher.pricing.prices import sum_surge
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # A job's events, newest first.
-History = Sequence[events_pb.Event]
+History = Sequence[pb.Event]
 
 # These events post a fee or compensation for an earlier assignment or reservation, which is not part of the job's bill.
 _EARLIER_BOOKINGS = ("job_released", "reservation_ended")
 
 
-def get_job_with_history(state: MarketState, context: Context) -> tuple[job_pb.Job, History]:
+def get_job_with_history(state: MarketState, context: Context) -> tuple[pb.Job, History]:
     """Return a copy of the job that a command targets, along with its event history.
 
     Raises:
@@ -51,16 +47,14 @@ def get_job_with_history(state: MarketState, context: Context) -> tuple[job_pb.J
     return copy_message(job), context.past.events
 
 
-def iter_interventions(
-    history: History, kind: transparency_pb.InterventionKind.ValueType
-) -> Iterator[transparency_pb.Intervention]:
+def iter_interventions(history: History, kind: pb.InterventionKind.ValueType) -> Iterator[pb.Intervention]:
     """Yield a job's interventions of the given kind, newest first."""
     for event in history:
         if event.operator_acted.intervention.kind == kind:
             yield event.operator_acted.intervention
 
 
-def rebill(state: MarketState, job: job_pb.Job, history: History, *, only_cash: bool = False) -> types_pb.Postings:
+def rebill(state: MarketState, job: pb.Job, history: History, *, only_cash: bool = False) -> pb.Postings:
     """Return the postings that reconcile the ledger with a finished job, and update the job's totals.
 
     A completed job's bill consists of its fare and pay, while a reversed delivery has an empty bill. A new bill
@@ -72,7 +66,7 @@ def rebill(state: MarketState, job: job_pb.Job, history: History, *, only_cash: 
         history: The job's events, newest first, including those drafted by this decision.
         only_cash: Post only the changes that result from a ride's cash, and leave holds untouched.
     """
-    postings = types_pb.Postings(currency_code=job.fare.total.currency_code)
+    postings = pb.Postings(currency_code=job.fare.total.currency_code)
     tax_basis_points = _find_tax_rate(state, history)
 
     old_fare = job.money.fare_minor_units
@@ -80,9 +74,9 @@ def rebill(state: MarketState, job: job_pb.Job, history: History, *, only_cash: 
         postings.MergeFrom(_rebill_prices(job, history, tax_basis_points))
         _supersede_holds(state, job, history)
 
-    if job.kind == types_pb.JOB_KIND_RIDE and job.state == lifecycle.COMPLETED:
+    if job.kind == pb.JOB_KIND_RIDE and job.state == lifecycle.COMPLETED:
         postings.MergeFrom(_rebill_cash_tip(job, history))
-    elif job.kind == types_pb.JOB_KIND_RIDE and job.state == lifecycle.FAILED:
+    elif job.kind == pb.JOB_KIND_RIDE and job.state == lifecycle.FAILED:
         postings.MergeFrom(_rebill_cash_fare(job, history, tax_basis_points))
 
     postings.MergeFrom(_rebill_refunds(job, history, old_fare))
@@ -96,7 +90,7 @@ def sum_courier_cash(history: History, courier_id: str) -> int:
     return -sum(transfer.minor_units for transfer in transfers if (transfer.account, transfer.holder_id) == own_cash)
 
 
-def _iter_postings(history: History) -> Iterator[types_pb.Postings]:
+def _iter_postings(history: History) -> Iterator[pb.Postings]:
     return (event_body(event).postings for event in history if event.WhichOneof("body") in WITH_POSTINGS)
 
 
@@ -109,12 +103,12 @@ def _find_tax_rate(state: MarketState, history: History) -> int:
 # --- Fare and pay
 
 
-def _rebill_prices(job: job_pb.Job, history: History, tax_basis_points: int) -> types_pb.Postings:
+def _rebill_prices(job: pb.Job, history: History, tax_basis_points: int) -> pb.Postings:
     """Return postings for the difference between the job's prices and what was posted, and update its totals."""
-    is_taken_back = job.outcome == job_pb.JOB_OUTCOME_TAKEN_BACK
+    is_taken_back = job.outcome == pb.JOB_OUTCOME_TAKEN_BACK
     posted = _select_posted_legs(job, history, is_taken_back=is_taken_back)
 
-    bill = types_pb.Postings()
+    bill = pb.Postings()
     if not is_taken_back:
         journal.fill_completion(bill, job, job.courier_id, tax_basis_points)
 
@@ -124,9 +118,7 @@ def _rebill_prices(job: job_pb.Job, history: History, tax_basis_points: int) -> 
 
     difference = journal.build_difference_postings(job, billed, posted)
     difference.tax_basis_points = tax_basis_points
-    journal.add_to_totals(
-        job.money, types_pb.Postings(legs=[leg for leg in difference.legs if leg.line != journal.TIP])
-    )
+    journal.add_to_totals(job.money, pb.Postings(legs=[leg for leg in difference.legs if leg.line != journal.TIP]))
     job.money.surge_charged_minor_units = 0 if is_taken_back else sum_surge(job.fare)
 
     if is_taken_back:
@@ -137,7 +129,7 @@ def _rebill_prices(job: job_pb.Job, history: History, tax_basis_points: int) -> 
     return difference
 
 
-def _select_posted_legs(job: job_pb.Job, history: History, *, is_taken_back: bool) -> list[types_pb.Posting]:
+def _select_posted_legs(job: pb.Job, history: History, *, is_taken_back: bool) -> list[pb.Posting]:
     """Return the legs that a new bill replaces. For a reversed delivery, include tips, expenses and added charges."""
     separate_lines = {journal.ADJUSTMENT, journal.REFUND}
     if not is_taken_back:
@@ -148,11 +140,11 @@ def _select_posted_legs(job: job_pb.Job, history: History, *, is_taken_back: boo
     for event in history:
         kind = event.WhichOneof("body")
         answer = event.offer_answered
-        is_earlier_part |= answer.courier_id == job.courier_id and answer.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED
+        is_earlier_part |= answer.courier_id == job.courier_id and answer.outcome == pb.OFFER_OUTCOME_ACCEPTED
         if kind not in WITH_POSTINGS:
             continue
 
-        is_charge = event.operator_acted.intervention.kind == transparency_pb.INTERVENTION_KIND_ADD_CHARGE
+        is_charge = event.operator_acted.intervention.kind == pb.INTERVENTION_KIND_ADD_CHARGE
         is_addition = is_charge or (kind == "job_handed_over" and is_earlier_part)
         is_separate = kind in _EARLIER_BOOKINGS or (is_addition and not is_taken_back)
 
@@ -163,7 +155,7 @@ def _select_posted_legs(job: job_pb.Job, history: History, *, is_taken_back: boo
     return legs
 
 
-def _rebill_refunds(job: job_pb.Job, history: History, old_fare: int) -> types_pb.Postings:
+def _rebill_refunds(job: pb.Job, history: History, old_fare: int) -> pb.Postings:
     """Reverse any refunded amount that a lower fare now covers, so that the client is not credited twice."""
     totals = job.money
     refunded = totals.refunded_minor_units
@@ -171,7 +163,7 @@ def _rebill_refunds(job: job_pb.Job, history: History, old_fare: int) -> types_p
     paid = totals.fare_minor_units + totals.tip_minor_units + totals.expenses_minor_units
     remaining = max(min(refunded - covered, paid), 0)
     if remaining == refunded:
-        return types_pb.Postings()
+        return pb.Postings()
 
     totals.refunded_minor_units = 0
     bill = journal.build_refund_postings(job, remaining)
@@ -181,7 +173,7 @@ def _rebill_refunds(job: job_pb.Job, history: History, old_fare: int) -> types_p
     return journal.build_difference_postings(job, bill.legs, posted, journal.REFUND)
 
 
-def _supersede_holds(state: MarketState, job: job_pb.Job, history: History) -> None:
+def _supersede_holds(state: MarketState, job: pb.Job, history: History) -> None:
     """Mark the job's existing holds as superseded, so that they no longer affect its fare or pay."""
     reviews = (event.review_opened.review for event in history)
     job.superseded_hold_ids[:] = sorted({review.decision_id for review in reviews if holds_money(review)})
@@ -189,7 +181,7 @@ def _supersede_holds(state: MarketState, job: job_pb.Job, history: History) -> N
     job.money.refused_minor_units = 0
     job.money.held_minor_units = 0
     for review in state.reviews.open.values():
-        if review.job_id == job.job_id and review.kind == transparency_pb.REVIEW_KIND_PROGRESS:
+        if review.job_id == job.job_id and review.kind == pb.REVIEW_KIND_PROGRESS:
             remaining = copy_message(review)
             drop_superseded_lines(remaining, job)
             job.money.held_minor_units += sum(line.minor_units for line in remaining.held_pay)
@@ -198,7 +190,7 @@ def _supersede_holds(state: MarketState, job: job_pb.Job, history: History) -> N
 # --- Cash paid for rides
 
 
-def _rebill_cash_tip(ride: job_pb.Job, history: History) -> types_pb.Postings:
+def _rebill_cash_tip(ride: pb.Job, history: History) -> pb.Postings:
     """Recalculate a completed ride's cash tip as the cash paid in excess of the fare and expenses due at drop-off."""
     cash = ride.stops[LAST].cash_taken
     excess = cash.tip_minor_units - compute_unpaid(ride, ride.fare.total.minor_units)
@@ -212,32 +204,32 @@ def _rebill_cash_tip(ride: job_pb.Job, history: History) -> types_pb.Postings:
     return journal.build_tip_postings(ride, difference)
 
 
-def _is_excess_a_tip(ride: job_pb.Job, history: History) -> bool:
+def _is_excess_a_tip(ride: pb.Job, history: History) -> bool:
     """Return False if the rider paid only what the driver asked for, in which case any excess is owed to the rider."""
-    if any(iter_interventions(history, transparency_pb.INTERVENTION_KIND_CORRECT_CASH)):
+    if any(iter_interventions(history, pb.INTERVENTION_KIND_CORRECT_CASH)):
         return True
 
     for event in history:
         for report in (event.cash_reported.report, *event.lost_job_completed.reports):
-            if report.stop == ride.stops[LAST].stop_id and report.step == courier_pb.PROGRESS_STEP_COMPLETED:
+            if report.stop == ride.stops[LAST].stop_id and report.step == pb.PROGRESS_STEP_COMPLETED:
                 return bool(report.cash.tip_minor_units)
     return False
 
 
-def _rebill_cash_fare(ride: job_pb.Job, history: History, tax_basis_points: int) -> types_pb.Postings:
+def _rebill_cash_fare(ride: pb.Job, history: History, tax_basis_points: int) -> pb.Postings:
     """Adjust a failed ride's fare to match the cash paid in the car, without going below its other charges."""
     charged = 0
     other_charges = 0
     for leg in _select_posted_legs(ride, history, is_taken_back=False):
         if leg.account == journal.CLIENT and not leg.held:
             charged -= leg.minor_units
-            if leg.why.code != types_pb.REASON_CODE_PAID_IN_CAR:
+            if leg.why.code != pb.REASON_CODE_PAID_IN_CAR:
                 other_charges -= leg.minor_units
 
     added_charges = sum(
         line.minor_units
         for event in history
-        if event.operator_acted.intervention.kind == transparency_pb.INTERVENTION_KIND_ADD_CHARGE
+        if event.operator_acted.intervention.kind == pb.INTERVENTION_KIND_ADD_CHARGE
         for line in journal.to_price_lines(event.operator_acted.postings, journal.CLIENT)
     )
     fare = max(compute_fare_paid(ride) - added_charges, other_charges)

@@ -35,16 +35,11 @@ from dispatcher.market.travel.whereabouts import TRAIL_GAP_US, is_ride_pickup
 from dispatcher.pricing import floors
 from dispatcher.pricing.prices import METER, TOP_UP, Waiting, compute_pay_share, count_follow_up
 from dispatcher.pricing.tariffs import BASIS_POINTS, MAX_SUM, div_round_half_up
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
-WAITING = types_pb.PRICE_LINE_KIND_WAITING
-DURATION = transparency_pb.PLAUSIBILITY_CHECK_DURATION
-ENDS_STOP = (courier_pb.PROGRESS_STEP_COMPLETED, courier_pb.PROGRESS_STEP_FAILED)
+WAITING = pb.PRICE_LINE_KIND_WAITING
+DURATION = pb.PLAUSIBILITY_CHECK_DURATION
+ENDS_STOP = (pb.PROGRESS_STEP_COMPLETED, pb.PROGRESS_STEP_FAILED)
 # Expenses are held if the evidence supports less than this share of their job.
 MIN_SHARE_FOR_EXPENSES = 0.5
 # Nothing is held if the unsupported amount is at most this share of the supported pay, e.g. after a detour or tunnel.
@@ -52,7 +47,7 @@ HOLD_TOLERANCE = 0.1
 # A taximeter fare is charged immediately if it exceeds the estimate by no more than this.
 METER_TOLERANCE_PERCENT = 20
 
-JobEnding = events_pb.JobCompleted | events_pb.JobFailed | events_pb.JobCancelled
+JobEnding = pb.JobCompleted | pb.JobFailed | pb.JobCancelled
 
 
 def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
@@ -78,7 +73,7 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
 class _Decision:
     """The events of one decision, and the evidence that they share."""
 
-    def __init__(self, state: MarketState, events: list[events_pb.Event], now_us: int) -> None:
+    def __init__(self, state: MarketState, events: list[pb.Event], now_us: int) -> None:
         self.events = events
         self._state = state
         self._now_us = now_us
@@ -90,14 +85,14 @@ class _Decision:
         """Record what an event that pays nothing reveals: cash taken, a stop served or a job given up."""
         state = self._state
         match body:
-            case events_pb.CashReported():
+            case pb.CashReported():
                 transfers = (transfer for transfer in body.postings.transfers if transfer.account == journal.CLIENT)
                 self._cash_fare += sum(transfer.minor_units for transfer in transfers)
-            case events_pb.JobPickedUp():
+            case pb.JobPickedUp():
                 _record_stop(state, body, self._get_odometer(body.courier_id), PICKUP_ID, self._now_us)
-            case events_pb.StopReported() if body.step in ENDS_STOP:
+            case pb.StopReported() if body.step in ENDS_STOP:
                 _record_stop(state, body, self._get_odometer(body.courier_id), body.stop, self._now_us)
-            case events_pb.JobReleased() if not body.postings.legs:
+            case pb.JobReleased() if not body.postings.legs:
                 odometer = self._get_odometer(body.courier_id)
                 trail = JobTrail(state, state.jobs[body.job_id], odometer, self._now_us)
                 body.unproven_basis_points = _to_unproven_basis_points(trail.assess())
@@ -107,19 +102,17 @@ class _Decision:
         """Return the amounts to hold from an event's payments, or None if it needs no evidence."""
         state = self._state
         match body:
-            case events_pb.JobReleased() if body.postings.legs:
+            case pb.JobReleased() if body.postings.legs:
                 return _settle_postponement(state, body, self._get_odometer(body.courier_id), self._now_us)
-            case events_pb.JobCompleted() | events_pb.JobFailed() | events_pb.JobCancelled() if body.courier_id:
+            case pb.JobCompleted() | pb.JobFailed() | pb.JobCancelled() if body.courier_id:
                 return self._settle_ending(body)
-            case events_pb.ExpenseAdded() if state.jobs[body.job_id].holds_expenses:
+            case pb.ExpenseAdded() if state.jobs[body.job_id].holds_expenses:
                 return _hold_late_expense(state, body)
-            case events_pb.ReservationEnded() if not self._by_operator:
+            case pb.ReservationEnded() if not self._by_operator:
                 return _settle_reservation(state, body)
-            case events_pb.CourierOffline() if (
-                body.top_up.minor_units or floors.ONLINE in state.job_rules.period_counts
-            ):
+            case pb.CourierOffline() if body.top_up.minor_units or floors.ONLINE in state.job_rules.period_counts:
                 return _settle_shift(state, body, self._now_us)
-            case events_pb.PeriodSettled() if body.top_up.minor_units:
+            case pb.PeriodSettled() if body.top_up.minor_units:
                 return _settle_period(state, body, self._get_odometer(body.courier_id), self._now_us)
         return None
 
@@ -147,7 +140,7 @@ class _Decision:
 
 
 def hold_new_bill(
-    state: MarketState, job: job_pb.Job, postings: types_pb.Postings, drafts: Drafts, *, checks_meter: bool
+    state: MarketState, job: pb.Job, postings: pb.Postings, drafts: Drafts, *, checks_meter: bool
 ) -> None:
     """Hold the parts of an operator's new bill that remain unverified: a previously held top-up and a high meter fare.
 
@@ -163,12 +156,12 @@ def hold_new_bill(
 
     released_top_up = sum(leg.minor_units for leg in postings.legs if leg.held and leg.line == TOP_UP)
     if bill.withhold(released_top_up, 0, TOP_UP):
-        _add_fact(bill.hold, transparency_pb.PLAUSIBILITY_CHECK_ODOMETER, 0)
+        _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_ODOMETER, 0)
     if checks_meter:
         _check_final_fare(bill, job, Finding(1.0), cash_fare=0)
 
     if state.phones is not None and (bill.hold.pay or bill.hold.charges):
-        held = types_pb.Postings()
+        held = pb.Postings()
         draft_hold(state, bill.hold, held, drafts.now_us, drafts)
         journal.record(job.money, held)
         postings.MergeFrom(held)
@@ -199,15 +192,15 @@ def _deduct_advances(state: MarketState, drafts: Drafts) -> None:
 class _Bill:
     """A job's price lines, split into pay and charges that are due immediately and amounts that are held."""
 
-    pay: list[types_pb.PriceLine]
-    charges: list[types_pb.PriceLine]
+    pay: list[pb.PriceLine]
+    charges: list[pb.PriceLine]
     hold: Hold
 
     @classmethod
-    def from_event(cls, job: job_pb.Job, body: JobEnding) -> _Bill:
+    def from_event(cls, job: pb.Job, body: JobEnding) -> _Bill:
         """Build the bill from the event that ends a job, with nothing held yet."""
         charges = journal.to_price_lines(body.postings, journal.CLIENT)
-        if isinstance(body, events_pb.JobCompleted) or (isinstance(body, events_pb.JobFailed) and body.returned):
+        if isinstance(body, pb.JobCompleted) or (isinstance(body, pb.JobFailed) and body.returned):
             charges = [copy_message(line) for line in (*job.fare.lines, body.fare_waiting)]
         return cls(journal.to_price_lines(body.postings, journal.COURIER), charges, Hold(job.courier_id, job))
 
@@ -215,7 +208,7 @@ class _Bill:
         """Return the pay that is neither covered by the client's charges nor vouched for by an operator."""
         return max(_sum_lines(self.pay) - max(_sum_lines(self.charges), vouched_pay), 0)
 
-    def withhold(self, pay: int, charge: int, kind: types_pb.PriceLineKind.ValueType | None = None) -> bool:
+    def withhold(self, pay: int, charge: int, kind: pb.PriceLineKind.ValueType | None = None) -> bool:
         """Hold up to the given amounts, optionally from one kind of line only. Return whether anything was held."""
         held_pay = _take(self.pay, pay, kind)
         held_charges = _take(self.charges, charge, kind)
@@ -226,7 +219,7 @@ class _Bill:
 
 def _record_stop(
     state: MarketState,
-    body: events_pb.JobPickedUp | events_pb.StopReported,
+    body: pb.JobPickedUp | pb.StopReported,
     odometer: Odometer,
     stop_id: int,
     now_us: int,
@@ -261,7 +254,7 @@ def _check_waiting(state: MarketState, trail: JobTrail, body: Waiting, stop: int
     record.absent_pay_minor_units += _price_absence(body.pay_waiting, state.pay_tariff(job), absent_us)
 
 
-def _price_absence(waiting: types_pb.PriceLine, tariff: policy_pb.Tariff | None, absent_us: int) -> int:
+def _price_absence(waiting: pb.PriceLine, tariff: pb.Tariff | None, absent_us: int) -> int:
     """Return the part of a waiting line that accrued during the courier's absence, in minor units."""
     if tariff is None:
         return 0
@@ -278,28 +271,28 @@ def _settle_job(
     delivery vouches for its fare and agreed pay, but not for the duration of the return trip.
     """
     job = state.jobs[body.job_id]
-    is_called_off = job.follow_up.called_off_by == job_pb.ACTOR_OPERATOR
+    is_called_off = job.follow_up.called_off_by == pb.ACTOR_OPERATOR
     vouched_pay = job.pay.total.minor_units if is_called_off else 0
     if by_operator:
         vouched_pay = MAX_SUM
 
-    if isinstance(body, events_pb.JobFailed) and body.HasField("pay"):  # dropped follow-ups need no evidence
+    if isinstance(body, pb.JobFailed) and body.HasField("pay"):  # dropped follow-ups need no evidence
         job = with_route(job, get_route(job)[: count_passed_stops(job)])
         count_follow_up(job.follow_up, job, body.fare, body.pay)
         state = state.with_jobs(job)
 
     # If contact was lost, the time spent waiting for the phone does not count towards the job's duration.
-    is_lost = isinstance(body, events_pb.JobFailed) and body.by == job_pb.ACTOR_RULE
+    is_lost = isinstance(body, pb.JobFailed) and body.by == pb.ACTOR_RULE
     until_us = timestamp_us(state.couriers[job.courier_id].silent_since) if is_lost else now_us
     trail = JobTrail(state, job, odometer, until_us)
-    finding = trail.assess(is_abandoned=isinstance(body, events_pb.JobFailed) and not body.returned)
+    finding = trail.assess(is_abandoned=isinstance(body, pb.JobFailed) and not body.returned)
     body.unproven_basis_points = _to_unproven_basis_points(finding)
 
     bill = _Bill.from_event(job, body)
     at_us = occurred_us(body, now_us)
     # HOLD_TOLERANCE is for gaps in GPS data. It must not make a false arrival at a ride's pickup worth a little.
     was_absent = is_ride_pickup(job, FIRST) and trail.record.absent_pay_minor_units > 0
-    if isinstance(body, events_pb.JobCancelled):
+    if isinstance(body, pb.JobCancelled):
         _check_fee(bill, trail, body, at_us, by_operator=by_operator)
     else:
         _check_waiting(state, trail, body, LAST, at_us)
@@ -327,10 +320,10 @@ def _settle_job(
     return bill.hold
 
 
-def _settle_postponement(state: MarketState, body: events_pb.JobReleased, odometer: Odometer, now_us: int) -> Hold:
+def _settle_postponement(state: MarketState, body: pb.JobReleased, odometer: Odometer, now_us: int) -> Hold:
     """Return the amounts to hold for a postponed job, treating it as if the client had cancelled it."""
-    cancelled = events_pb.JobCancelled(
-        job_id=body.job_id, by=job_pb.ACTOR_CLIENT, postings=body.postings, came_no_nearer=body.came_no_nearer
+    cancelled = pb.JobCancelled(
+        job_id=body.job_id, by=pb.ACTOR_CLIENT, postings=body.postings, came_no_nearer=body.came_no_nearer
     )
     hold = _settle_job(state, cancelled, odometer, now_us, 0, by_operator=False)
     body.unproven_basis_points = cancelled.unproven_basis_points
@@ -338,7 +331,7 @@ def _settle_postponement(state: MarketState, body: events_pb.JobReleased, odomet
     return hold
 
 
-def _check_final_fare(bill: _Bill, job: job_pb.Job, finding: Finding, cash_fare: int) -> None:
+def _check_final_fare(bill: _Bill, job: pb.Job, finding: Finding, cash_fare: int) -> None:
     """Hold any part of the fare that only the driver attests to and that is still unpaid, along with its share of pay.
 
     This covers ride extensions that GPS data does not confirm, and taximeter fares far above the supported estimate.
@@ -361,10 +354,10 @@ def _check_final_fare(bill: _Bill, job: job_pb.Job, finding: Finding, cash_fare:
     bill.withhold(compute_pay_share(job, excess), excess)
     bill.hold.facts += [fact for fact in finding.facts if fact not in bill.hold.facts]
     if meter_lines:
-        _add_fact(bill.hold, transparency_pb.PLAUSIBILITY_CHECK_METER, 0)
+        _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_METER, 0)
 
 
-def _check_odometer(bill: _Bill, odometer: Odometer, job: job_pb.Job, vouched_pay: int) -> None:
+def _check_odometer(bill: _Bill, odometer: Odometer, job: pb.Job, vouched_pay: int) -> None:
     """Hold platform-funded pay that the odometer does not justify."""
     from_platform = bill.compute_platform_pay(vouched_pay)
     if not from_platform:
@@ -372,13 +365,13 @@ def _check_odometer(bill: _Bill, odometer: Odometer, job: job_pb.Job, vouched_pa
 
     shortfall = from_platform - odometer.draw(job, from_platform)
     if shortfall > 0:
-        _add_fact(bill.hold, transparency_pb.PLAUSIBILITY_CHECK_ODOMETER, 0, _take(bill.pay, shortfall))
+        _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_ODOMETER, 0, _take(bill.pay, shortfall))
 
 
-def _check_fee(bill: _Bill, trail: JobTrail, body: events_pb.JobCancelled, at_us: int, *, by_operator: bool) -> None:
+def _check_fee(bill: _Bill, trail: JobTrail, body: pb.JobCancelled, at_us: int, *, by_operator: bool) -> None:
     """Hold a cancellation's fee or waiting pay unless GPS data shows the courier heading for the pickup or there."""
     if body.came_no_nearer and bill.withhold(pay=MAX_SUM, charge=0):
-        _add_fact(bill.hold, transparency_pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS, 0)
+        _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS, 0)
 
     arrived_us = timestamp_us(trail.job.stops[FIRST].arrive_time)
     if not arrived_us:
@@ -390,19 +383,19 @@ def _check_fee(bill: _Bill, trail: JobTrail, body: events_pb.JobCancelled, at_us
         return
 
     is_false_arrival = absent_us == waited_us or is_ride_pickup(trail.job, FIRST)
-    if body.by == job_pb.ACTOR_COURIER or (is_false_arrival and not by_operator):
+    if body.by == pb.ACTOR_COURIER or (is_false_arrival and not by_operator):
         is_held = bill.withhold(pay=MAX_SUM, charge=MAX_SUM)
     else:
         is_held = bill.withhold(pay=MAX_SUM, charge=0, kind=WAITING)
     if is_held:
-        _add_fact(bill.hold, transparency_pb.PLAUSIBILITY_CHECK_WAITING, absent_us)
+        _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_WAITING, absent_us)
 
 
 def _check_fare(
     bill: _Bill,
     trail: JobTrail,
     finding: Finding,
-    body: events_pb.JobCompleted | events_pb.JobFailed,
+    body: pb.JobCompleted | pb.JobFailed,
     at_us: int,
     *,
     by_operator: bool,
@@ -410,18 +403,18 @@ def _check_fare(
     """Hold trip charges that neither the client nor GPS data can confirm, along with the corresponding pay."""
     job = trail.job
     record = trail.record
-    is_done = isinstance(body, events_pb.JobCompleted) or body.returned
+    is_done = isinstance(body, pb.JobCompleted) or body.returned
     if bill.withhold(record.absent_pay_minor_units, record.absent_fare_minor_units, WAITING):
-        _add_fact(bill.hold, transparency_pb.PLAUSIBILITY_CHECK_WAITING, duration_us(record.absent))
+        _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_WAITING, duration_us(record.absent))
 
     # A second attempt or return relies on the courier's claim that nobody was there, so it needs full evidence.
     if not by_operator:
         is_driven = is_done and (finding.share == 1 or trail.is_plausible_short_trip())
         is_supported = is_driven and _waited_for_windows(job, at_us)
         if not is_supported and bill.withhold(job.follow_up.pay_minor_units, job.follow_up.fare_minor_units):
-            _add_fact(bill.hold, transparency_pb.PLAUSIBILITY_CHECK_FOLLOW_UP, 0)
+            _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_FOLLOW_UP, 0)
 
-    if isinstance(body, events_pb.JobFailed) and not by_operator:
+    if isinstance(body, pb.JobFailed) and not by_operator:
         unserved = ceil(_sum_lines(bill.charges) * (1 - trail.served_share()))
         bill.withhold(unserved, unserved)
 
@@ -430,7 +423,7 @@ def _check_fare(
         bill.withhold(body.pay_waiting.minor_units, body.fare_waiting.minor_units, WAITING)
 
 
-def _waited_for_windows(job: job_pb.Job, last_us: int) -> bool:
+def _waited_for_windows(job: pb.Job, last_us: int) -> bool:
     """Return whether the courier waited for the time window of every stop after the pickup, e.g. a second attempt."""
     for stop in get_route(job)[1:]:
         ended_us = timestamp_us(stop.end_time) or last_us
@@ -444,19 +437,19 @@ def holds_expenses(body: JobEnding) -> bool:
     return body.unproven_basis_points > (1 - MIN_SHARE_FOR_EXPENSES) * BASIS_POINTS
 
 
-def _hold_late_expense(state: MarketState, body: events_pb.ExpenseAdded) -> Hold:
+def _hold_late_expense(state: MarketState, body: pb.ExpenseAdded) -> Hold:
     lines = journal.build_expense_lines([body.expense])
-    fact = transparency_pb.ImplausibleFact(check=transparency_pb.PLAUSIBILITY_CHECK_LATE_EXPENSE)
+    fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_LATE_EXPENSE)
     return Hold(body.courier_id, state.jobs[body.job_id], pay=lines, charges=lines, facts=[fact])
 
 
-def _settle_reservation(state: MarketState, body: events_pb.ReservationEnded) -> Hold:
+def _settle_reservation(state: MarketState, body: pb.ReservationEnded) -> Hold:
     """Return a hold on the part of a reservation's compensation that the client does not pay for."""
     pay = journal.to_price_lines(body.postings, journal.COURIER)
     charges = journal.to_price_lines(body.postings, journal.CLIENT)
     held_pay = _take(pay, _sum_lines(pay) - _sum_lines(charges))
 
-    fact = transparency_pb.ImplausibleFact(check=transparency_pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS)
+    fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS)
     return Hold(body.courier_id, state.jobs[body.job_id], pay=held_pay, facts=[fact])
 
 
@@ -467,7 +460,7 @@ def _to_unproven_basis_points(finding: Finding) -> int:
 # --- Pay floors for shifts and pay periods
 
 
-def _settle_shift(state: MarketState, body: events_pb.CourierOffline, now_us: int) -> Hold:
+def _settle_shift(state: MarketState, body: pb.CourierOffline, now_us: int) -> Hold:
     """Return a hold on the part of the hourly floor that accrued while the courier was away."""
     courier_id = body.courier_id
     online_us = now_us - timestamp_us(state.couriers[courier_id].online_time)
@@ -478,10 +471,10 @@ def _settle_shift(state: MarketState, body: events_pb.CourierOffline, now_us: in
     terms = state.shift_floors(courier_id, now_us)
     due = floors.compute_highest_floor(terms, dict.fromkeys(floors.TIME_ONLINE, (online_us, 0)))
     supported = floors.compute_highest_floor(terms, dict.fromkeys(floors.TIME_ONLINE, (online_us - away_us, 0)))
-    return _build_floor_hold(body, due, supported, transparency_pb.PLAUSIBILITY_CHECK_ONLINE_TIME, away_us)
+    return _build_floor_hold(body, due, supported, pb.PLAUSIBILITY_CHECK_ONLINE_TIME, away_us)
 
 
-def _settle_period(state: MarketState, body: events_pb.PeriodSettled, odometer: Odometer, now_us: int) -> Hold:
+def _settle_period(state: MarketState, body: pb.PeriodSettled, odometer: Odometer, now_us: int) -> Hold:
     """Return a hold on the part of a pay period's floor that the evidence does not support."""
     courier = state.couriers[body.courier_id]
     clock = state.clocks[body.courier_id]
@@ -497,7 +490,7 @@ def _settle_period(state: MarketState, body: events_pb.PeriodSettled, odometer: 
     terms = state.period_floors(body.courier_id)
     work = clock.period_work(courier.state, now_us)
     away_us = clock.away_us
-    if courier.state != courier_pb.COURIER_STATE_OFFLINE:
+    if courier.state != pb.COURIER_STATE_OFFLINE:
         away_us += time_away_us(state, state.courier_index[body.courier_id], now_us)
 
     supported_work = {}
@@ -508,15 +501,15 @@ def _settle_period(state: MarketState, body: events_pb.PeriodSettled, odometer: 
     due = floors.compute_highest_floor(terms, work)
     supported = floors.compute_highest_floor(terms, supported_work)
     if all(floor.counts == floors.ONLINE for floor in terms):
-        return _build_floor_hold(body, due, supported, transparency_pb.PLAUSIBILITY_CHECK_ONLINE_TIME, away_us)
-    return _build_floor_hold(body, due, supported, transparency_pb.PLAUSIBILITY_CHECK_ENGAGED_TIME, unproven_us)
+        return _build_floor_hold(body, due, supported, pb.PLAUSIBILITY_CHECK_ONLINE_TIME, away_us)
+    return _build_floor_hold(body, due, supported, pb.PLAUSIBILITY_CHECK_ENGAGED_TIME, unproven_us)
 
 
 def _build_floor_hold(
-    body: events_pb.CourierOffline | events_pb.PeriodSettled,
+    body: pb.CourierOffline | pb.PeriodSettled,
     due: int,
     supported: int,
-    check: transparency_pb.PlausibilityCheck.ValueType,
+    check: pb.PlausibilityCheck.ValueType,
     time_us: int,
 ) -> Hold:
     """Return a hold on a top-up for the difference between the floor ``due`` and the floor the evidence supports."""
@@ -531,25 +524,25 @@ def _build_floor_hold(
 
 
 def _add_fact(
-    hold: Hold, check: transparency_pb.PlausibilityCheck.ValueType, time_us: int, pay: Sequence[types_pb.PriceLine] = ()
+    hold: Hold, check: pb.PlausibilityCheck.ValueType, time_us: int, pay: Sequence[pb.PriceLine] = ()
 ) -> None:
     hold.pay += pay
-    hold.facts.append(transparency_pb.ImplausibleFact(check=check, elapsed=duration(time_us)))
+    hold.facts.append(pb.ImplausibleFact(check=check, elapsed=duration(time_us)))
 
 
 def _take(
-    lines: Sequence[types_pb.PriceLine], amount: int, kind: types_pb.PriceLineKind.ValueType | None = None
-) -> list[types_pb.PriceLine]:
+    lines: Sequence[pb.PriceLine], amount: int, kind: pb.PriceLineKind.ValueType | None = None
+) -> list[pb.PriceLine]:
     """Remove up to ``amount`` from the lines, last line first, optionally filtered by kind. Return what was removed."""
-    parts: list[types_pb.PriceLine] = []
+    parts: list[pb.PriceLine] = []
     for line in reversed(lines):
         part = min(amount, line.minor_units)
         if part > 0 and kind in (None, line.kind):
-            parts.insert(0, set_why(types_pb.PriceLine(kind=line.kind, minor_units=part), get_why(line)))
+            parts.insert(0, set_why(pb.PriceLine(kind=line.kind, minor_units=part), get_why(line)))
             line.minor_units -= part
             amount -= part
     return parts
 
 
-def _sum_lines(lines: Sequence[types_pb.PriceLine]) -> int:
+def _sum_lines(lines: Sequence[pb.PriceLine]) -> int:
     return sum(line.minor_units for line in lines)

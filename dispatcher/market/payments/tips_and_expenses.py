@@ -18,9 +18,7 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.pricing.tariffs import MAX_JOB_AMOUNT
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
+from gig.v1 import pb
 
 # --- Tips
 
@@ -28,8 +26,8 @@ from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
 MAX_TIPS = 10
 
 
-@decides(AddTipRequest)
-def add_tip(state: MarketState, request: AddTipRequest, context: Context) -> str:
+@decides(pb.AddTipRequest)
+def add_tip(state: MarketState, request: pb.AddTipRequest, context: Context) -> str:
     """Add a tip to a completed job."""
     job = get_job_or_past(state, request.job_id, context.past)
     if job.client_id != request.client_id:
@@ -53,7 +51,7 @@ def add_tip(state: MarketState, request: AddTipRequest, context: Context) -> str
     return job.job_id
 
 
-def draft_cash_tip(job: job_pb.Job, reported_tip: int, fare: int, drafts: Drafts) -> job_pb.Job:
+def draft_cash_tip(job: pb.Job, reported_tip: int, fare: int, drafts: Drafts) -> pb.Job:
     """Draft a rider's cash tip, capped at the amount by which their cash exceeds the fare and expenses.
 
     Args:
@@ -74,7 +72,7 @@ def draft_cash_tip(job: job_pb.Job, reported_tip: int, fare: int, drafts: Drafts
     return tipped_job
 
 
-def _draft_tip(job: job_pb.Job, amount: int, drafts: Drafts) -> job_pb.Job:
+def _draft_tip(job: pb.Job, amount: int, drafts: Drafts) -> pb.Job:
     """Draft a TipAdded event and return the job stored in it."""
     event = drafts.add()
     tipped_job = event.tip_added.job
@@ -94,13 +92,13 @@ EXPENSE_WINDOW_US = 30 * 60 * SECOND
 MAX_EXPENSES = 10
 
 
-@decides(AddExpenseRequest)
-def add_expense(state: MarketState, request: AddExpenseRequest, context: Context) -> str:
+@decides(pb.AddExpenseRequest)
+def add_expense(state: MarketState, request: pb.AddExpenseRequest, context: Context) -> str:
     """Add an expense to a picked-up job, within the limits of the policy that priced the job.
 
     If it is too late to add expenses and the courier did not end the job themselves, an operator must approve it.
     """
-    expense = job_pb.Expense(kind=request.kind, minor_units=request.minor_units, add_time=timestamp(context.now_us))
+    expense = pb.Expense(kind=request.kind, minor_units=request.minor_units, add_time=timestamp(context.now_us))
     job = get_job_or_past(state, request.job_id, context.past)
     try:
         _check_expense_time(state, job, request, context.now_us)
@@ -112,25 +110,25 @@ def add_expense(state: MarketState, request: AddExpenseRequest, context: Context
 
         _check_expense_limits(state, job, expense, list_waiting_expenses(work))
         expense.after_end = True
-        report = events_pb.StopReport(courier_id=request.courier_id, time=expense.add_time, expense=expense)
+        report = pb.StopReport(courier_id=request.courier_id, time=expense.add_time, expense=expense)
         draft_late_reports(job, work, [report], "", context)
         return job.job_id
 
     _check_expense_limits(state, job, expense)
     expense.after_end = job.state in lifecycle.TERMINAL
     postings = journal.build_expense_postings(job, job.courier_id, expense)
-    body = events_pb.ExpenseAdded(job_id=job.job_id, courier_id=job.courier_id, expense=expense, postings=postings)
+    body = pb.ExpenseAdded(job_id=job.job_id, courier_id=job.courier_id, expense=expense, postings=postings)
     event = context.add(expense_added=body)
     event.expense_added.decision_id = context.new_id("expense", event)
     return job.job_id
 
 
 def _check_expense_limits(
-    state: MarketState, job: job_pb.Job, expense: job_pb.Expense, waiting: Sequence[job_pb.Expense] = ()
+    state: MarketState, job: pb.Job, expense: pb.Expense, waiting: Sequence[pb.Expense] = ()
 ) -> None:
     """Raise a DispatchError unless the policy allows this expense on top of the job's existing and pending ones."""
     others = [*job.expenses, *waiting]
-    name = format_choice(job_pb.ExpenseKind, expense.kind)
+    name = format_choice(pb.ExpenseKind, expense.kind)
     limits = {row.kind: row.most_minor_units for row in state.get_job_policy(job).expenses}
     if expense.kind not in limits:
         raise WrongState("EXPENSE_KIND", f"this job's policy does not reimburse {name} expenses", job_id=job.job_id)
@@ -146,7 +144,7 @@ def _check_expense_limits(
         raise InvalidField("minor_units", text, "EXPENSE_TOO_HIGH")
 
 
-def _check_expense_time(state: MarketState, job: job_pb.Job, request: AddExpenseRequest, now_us: int) -> None:
+def _check_expense_time(state: MarketState, job: pb.Job, request: pb.AddExpenseRequest, now_us: int) -> None:
     """Raise a DispatchError unless the courier is carrying the job or finished it recently."""
     if job.courier_id != request.courier_id or job.state not in (lifecycle.COMPLETED, lifecycle.FAILED):
         get_picked_up_job(state, request.job_id, request.courier_id, "an expense")

@@ -15,17 +15,12 @@ from dispatcher.market.shared.interventions import record_intervention
 from dispatcher.market.state.couriers import get_own_wage
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.months_pb2 import Shift
-from gig.v1.people_service_pb2 import PastWage, Profile
+from gig.v1 import pb
 
 # --- Removing per-job pay
 
 
-def drop_job_pay(state: MarketState, events: Sequence[events_pb.Event]) -> None:
+def drop_job_pay(state: MarketState, events: Sequence[pb.Event]) -> None:
     """Remove per-job pay from the drafted offers and postings of hourly couriers.
 
     The other rules draft the same amounts for everyone. ``Job.pay`` is kept, because the job may be reassigned to a
@@ -37,19 +32,15 @@ def drop_job_pay(state: MarketState, events: Sequence[events_pb.Event]) -> None:
     for event in events:
         body = getattr(event, event.WhichOneof("body") or "")
         match body:
-            case events_pb.OfferMade() if state.is_hourly(body.offer.courier_id):
+            case pb.OfferMade() if state.is_hourly(body.offer.courier_id):
                 _clear_offer(body.offer)
-            case events_pb.ReservationOffered() if state.will_be_hourly(body.offer.courier_id):
+            case pb.ReservationOffered() if state.will_be_hourly(body.offer.courier_id):
                 _clear_offer(body.offer)
-            case events_pb.ReservationEnded() if state.will_be_hourly(body.courier_id):
+            case pb.ReservationEnded() if state.will_be_hourly(body.courier_id):
                 _leave_to_platform(body.postings)
-            case (
-                events_pb.JobCompleted()
-                | events_pb.JobFailed()
-                | events_pb.JobCancelled()
-                | events_pb.JobHandedOver()
-                | events_pb.JobReleased()
-            ) if state.is_hourly(body.courier_id) and not _keeps_job_pay(state, body.job_id, body.courier_id):
+            case pb.JobCompleted() | pb.JobFailed() | pb.JobCancelled() | pb.JobHandedOver() | pb.JobReleased() if (
+                state.is_hourly(body.courier_id) and not _keeps_job_pay(state, body.job_id, body.courier_id)
+            ):
                 _leave_to_platform(body.postings)
 
 
@@ -59,18 +50,18 @@ def _keeps_job_pay(state: MarketState, job_id: str, courier_id: str) -> bool:
     return job is not None and job.courier_id == courier_id and job.HasField("kept") and not job.paid_by_hour
 
 
-def _clear_offer(offer: offer_pb.Offer) -> None:
+def _clear_offer(offer: pb.Offer) -> None:
     offer.pay.minor_units = 0
     offer.surge_minor_units = 0
     for job in offer.jobs:
-        job.pay.CopyFrom(types_pb.Price(total=offer.pay))
+        job.pay.CopyFrom(pb.Price(total=offer.pay))
         job.ClearField("waiting")
 
 
-def _leave_to_platform(postings: types_pb.Postings) -> None:
+def _leave_to_platform(postings: pb.Postings) -> None:
     for leg in postings.legs:
         if leg.account == journal.COURIER:
-            leg.CopyFrom(types_pb.Posting(account=journal.PLATFORM, minor_units=leg.minor_units, line=leg.line))
+            leg.CopyFrom(pb.Posting(account=journal.PLATFORM, minor_units=leg.minor_units, line=leg.line))
 
 
 # --- Hourly wages
@@ -79,23 +70,23 @@ def _leave_to_platform(postings: types_pb.Postings) -> None:
 def find_wage(state: MarketState, courier_id: str, at_us: int) -> int:
     """Return a courier's hourly wage at the given market time in minor units, or 0 if they were paid per job."""
 
-    def find_past(past_wages: Iterable[PastWage]) -> PastWage | None:
+    def find_past(past_wages: Iterable[pb.PastWage]) -> pb.PastWage | None:
         return next((past for past in past_wages if at_us < timestamp_us(past.until_time)), None)
 
-    profile = state.people.profiles.get(courier_id) or Profile()
+    profile = state.people.profiles.get(courier_id) or pb.Profile()
     own_wage = get_own_wage(find_past(profile.past_wages) or profile)
     if own_wage is not None:
         return own_wage
     return (find_past(state.policy_history.past_wages) or state.policy.employment).hourly_wage
 
 
-def price_shift(state: MarketState, courier_id: str, start_s: int, end_s: int, breaks_s: int, wage: int) -> Shift:
+def price_shift(state: MarketState, courier_id: str, start_s: int, end_s: int, breaks_s: int, wage: int) -> pb.Shift:
     """Build a shift, without an ID, and compute its wages. Times are in Unix seconds.
 
     ``wage`` is the first day's hourly wage, in minor units. Time after midnight is paid at the wage in effect at
     midnight or at the end of the shift, whichever is higher.
     """
-    shift = Shift(hourly_wage=wage)
+    shift = pb.Shift(hourly_wage=wage)
     shift.start_time.seconds = start_s
     shift.end_time.seconds = end_s
     shift.breaks.seconds = breaks_s
@@ -127,7 +118,7 @@ def correct_shift(state: MarketState, request: commands.CorrectShift, context: C
     if call.shift_id and earlier_shift is None:
         raise NotFound("shift", str(call.shift_id))
 
-    wage = _choose_wage(state, courier_id, timestamp_us(call.start_time), earlier_shift or Shift())
+    wage = _choose_wage(state, courier_id, timestamp_us(call.start_time), earlier_shift or pb.Shift())
     if not wage:
         raise WrongState("PAID_BY_THE_JOB", "the courier is paid by the job: set an hourly wage first")
 
@@ -138,7 +129,7 @@ def correct_shift(state: MarketState, request: commands.CorrectShift, context: C
     earlier_gross = earlier_shift.gross_minor_units if earlier_shift else 0
     decision_id = record_intervention(
         context,
-        transparency_pb.INTERVENTION_KIND_CORRECT_SHIFT,
+        pb.INTERVENTION_KIND_CORRECT_SHIFT,
         call,
         wages.build_wage_postings(shift, courier_id, state.policy.currency_code, earlier_gross),
         courier_id=courier_id,
@@ -152,7 +143,7 @@ def correct_shift(state: MarketState, request: commands.CorrectShift, context: C
     return decision_id
 
 
-def _choose_wage(state: MarketState, courier_id: str, start_us: int, earlier_shift: Shift) -> int:
+def _choose_wage(state: MarketState, courier_id: str, start_us: int, earlier_shift: pb.Shift) -> int:
     """Return the hourly wage on the day of a corrected shift, or the closest known wage if there was none that day."""
     days = {to_local_day(at_us, state.time_zone) for at_us in (start_us, timestamp_us(earlier_shift.start_time))}
     if len(days) == 1:
@@ -160,7 +151,7 @@ def _choose_wage(state: MarketState, courier_id: str, start_us: int, earlier_shi
     return find_wage(state, courier_id, start_us) or earlier_shift.hourly_wage or state.next_hourly_wage(courier_id)
 
 
-def _check_times(state: MarketState, shift: Shift, request: commands.CorrectShift) -> None:
+def _check_times(state: MarketState, shift: pb.Shift, request: commands.CorrectShift) -> None:
     """Raise InvalidField unless the shift is in the past, is long enough for its breaks, and overlaps no other."""
     start_us = timestamp_us(shift.start_time)
     end_us = timestamp_us(shift.end_time)

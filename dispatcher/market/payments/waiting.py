@@ -7,11 +7,10 @@ from dispatcher.market.job_model.stops import FIRST, ready_us, unreported_ready_
 from dispatcher.market.state.market import MarketState
 from dispatcher.pricing.prices import WAITING
 from dispatcher.pricing.terms import ESTIMATE_HOLDS_US, remove_free_waiting
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
 
-def get_client_wait_start_us(job: job_pb.Job) -> int:
+def get_client_wait_start_us(job: pb.Job) -> int:
     """Return the market time from which the client is responsible for waiting at the pickup.
 
     This is the ready time the client gave. A postponement counts only if it was reported before a courier accepted. If
@@ -27,7 +26,7 @@ def get_client_wait_start_us(job: job_pb.Job) -> int:
     return ready_us(job) if was_known else min(ready_us(job), ordered_us)
 
 
-def get_pickup_wait_tariff(state: MarketState, job: job_pb.Job) -> policy_pb.Tariff | None:
+def get_pickup_wait_tariff(state: MarketState, job: pb.Job) -> pb.Tariff | None:
     """Return the pay tariff for waiting at the pickup. Waits caused by the market's estimate have no free minutes."""
     tariff = state.pay_tariff(job)
     if (
@@ -39,7 +38,7 @@ def get_pickup_wait_tariff(state: MarketState, job: job_pb.Job) -> policy_pb.Tar
     return tariff
 
 
-def compute_paid_wait_us(state: MarketState, job: job_pb.Job, tariff: policy_pb.Tariff, from_us: int) -> int:
+def compute_paid_wait_us(state: MarketState, job: pb.Job, tariff: pb.Tariff, from_us: int) -> int:
     """Return how much of the pickup wait since ``from_us`` the courier's other jobs already paid for at this tariff."""
     paid_us = 0
     for job_id in state.couriers[job.courier_id].job_ids:

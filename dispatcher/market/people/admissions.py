@@ -13,17 +13,13 @@ from dispatcher.market.state.couriers import NOTICE_US, describe_expired_documen
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.operations_service_pb2 import AdmitCourierRequest, SuspendAdmissionRequest
-from gig.v1.oversight_service_pb2 import OpenReviewRequest
+from gig.v1 import pb
 
 MAX_DOCUMENTS = 20
 
 
-@decides(AdmitCourierRequest)
-def admit_courier(state: MarketState, request: AdmitCourierRequest, context: Context) -> str:
+@decides(pb.AdmitCourierRequest)
+def admit_courier(state: MarketState, request: pb.AdmitCourierRequest, context: Context) -> str:
     """Approve a courier for work. Omitted documents are kept unless ``clear_documents`` is set."""
     counts = Counter(document.kind for document in request.documents)
     for kind, count in counts.items():
@@ -31,7 +27,7 @@ def admit_courier(state: MarketState, request: AdmitCourierRequest, context: Con
             raise InvalidField("documents", f"must not contain more than one {kind!r} document", "REPEATED_DOCUMENT")
 
     now = timestamp(context.now_us)
-    admission = courier_pb.Admission(
+    admission = pb.Admission(
         courier_id=request.courier_id, documents=_merge_documents(state, request), admit_time=now, notice_time=now
     )
     problems = " ".join(iter_admission_problems(state.policy, admission, context.now_us))
@@ -40,18 +36,16 @@ def admit_courier(state: MarketState, request: AdmitCourierRequest, context: Con
     if problems:
         raise InvalidField("documents", f"are incomplete. {problems}", "DOCUMENTS_INCOMPLETE")
 
-    record_intervention(
-        context, transparency_pb.INTERVENTION_KIND_ADMIT_COURIER, request, courier_id=request.courier_id
-    )
-    context.add(courier_admitted=events_pb.CourierAdmitted(admission=admission))
+    record_intervention(context, pb.INTERVENTION_KIND_ADMIT_COURIER, request, courier_id=request.courier_id)
+    context.add(courier_admitted=pb.CourierAdmitted(admission=admission))
     return request.courier_id
 
 
-def _merge_documents(state: MarketState, request: AdmitCourierRequest) -> list[courier_pb.CourierDocument]:
+def _merge_documents(state: MarketState, request: pb.AdmitCourierRequest) -> list[pb.CourierDocument]:
     earlier = None if request.clear_documents else state.people.admissions.get(request.courier_id)
     documents = {document.kind: copy_message(document) for document in (earlier.documents if earlier else ())}
     for document in request.documents:
-        merged = documents.setdefault(document.kind, courier_pb.CourierDocument())
+        merged = documents.setdefault(document.kind, pb.CourierDocument())
         if document.HasField("expire_time"):
             merged.ClearField("expire_time")  # merging would keep the earlier nanoseconds
         merged.MergeFrom(document)
@@ -61,8 +55,8 @@ def _merge_documents(state: MarketState, request: AdmitCourierRequest) -> list[c
     return list(documents.values())
 
 
-@decides(SuspendAdmissionRequest)
-def suspend_admission(state: MarketState, request: SuspendAdmissionRequest, context: Context) -> str:
+@decides(pb.SuspendAdmissionRequest)
+def suspend_admission(state: MarketState, request: pb.SuspendAdmissionRequest, context: Context) -> str:
     """Open a review of whether a courier may continue to work, and return the review ID.
 
     The account can only be restricted by the review's decision.
@@ -74,13 +68,13 @@ def suspend_admission(state: MarketState, request: SuspendAdmissionRequest, cont
     changes_standing = not state.standing.account(request.courier_id).is_restricted
     record_intervention(
         context,
-        transparency_pb.INTERVENTION_KIND_SUSPEND_ADMISSION,
+        pb.INTERVENTION_KIND_SUSPEND_ADMISSION,
         request,
         courier_id=request.courier_id,
         changes_standing=changes_standing,
     )
 
-    review_request = OpenReviewRequest(
+    review_request = pb.OpenReviewRequest(
         operator_id=request.operator_id, subject_id=request.courier_id, statement=request.reason
     )
     return open_by_operator(state, review_request, context)
@@ -91,9 +85,9 @@ def notify_of_expiry(state: MarketState, courier_id: str, now_us: int, drafts: D
     admission = state.people.admissions[courier_id]
     notified_until_us = timestamp_us(admission.notice_time) + NOTICE_US
     documents = [
-        courier_pb.CourierDocument(kind=document.kind, expire_time=document.expire_time)
+        pb.CourierDocument(kind=document.kind, expire_time=document.expire_time)
         for document in admission.documents
         if document.HasField("expire_time")
         and notified_until_us < timestamp_us(document.expire_time) <= now_us + NOTICE_US
     ]
-    drafts.add(documents_expiring=events_pb.DocumentsExpiring(courier_id=courier_id, documents=documents))
+    drafts.add(documents_expiring=pb.DocumentsExpiring(courier_id=courier_id, documents=documents))

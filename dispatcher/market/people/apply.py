@@ -9,11 +9,9 @@ from dispatcher.market.state.couriers import next_notice_us
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.devices import SESSION_US
 from dispatcher.market.state.market import MarketState
-from gig.v1 import access_service_pb2 as access_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import pb
 
-Event = events_pb.Event
+Event = pb.Event
 # The maximum number of signed-out JWT devices tracked per person.
 MAX_SIGNED_OUT_DEVICES = 100
 
@@ -21,8 +19,8 @@ MAX_SIGNED_OUT_DEVICES = 100
 def person_invited(state: MarketState, event: Event) -> None:
     body = event.person_invited
     state.access.drop_expired(timestamp_us(body.wall_time))
-    token = snapshot_pb.KeptToken(token_hash=body.token_hash, issue_time=body.wall_time)
-    state.access.add(snapshot_pb.KeptDevice(device=body.invitation, token=token))
+    token = pb.KeptToken(token_hash=body.token_hash, issue_time=body.wall_time)
+    state.access.add(pb.KeptDevice(device=body.invitation, token=token))
 
 
 def token_renewed(state: MarketState, event: Event) -> None:
@@ -30,13 +28,13 @@ def token_renewed(state: MarketState, event: Event) -> None:
     body = event.token_renewed
     record = state.access.devices[body.device_id]
     device = record.device
-    if device.kind == access_pb.DEVICE_KIND_INVITATION:
-        device.kind = access_pb.DEVICE_KIND_INVITED
+    if device.kind == pb.DEVICE_KIND_INVITATION:
+        device.kind = pb.DEVICE_KIND_INVITED
         device.sign_in_time.CopyFrom(body.wall_time)
     else:
         record.previous.CopyFrom(record.token)
 
-    record.token.CopyFrom(snapshot_pb.KeptToken(token_hash=body.token_hash, issue_time=body.wall_time))
+    record.token.CopyFrom(pb.KeptToken(token_hash=body.token_hash, issue_time=body.wall_time))
     device.seen_time.CopyFrom(body.wall_time)
     set_time(device.expire_time, timestamp_us(body.wall_time) + SESSION_US)
     state.access.drop_expired(timestamp_us(body.wall_time))
@@ -45,8 +43,8 @@ def token_renewed(state: MarketState, event: Event) -> None:
 def key_created(state: MarketState, event: Event) -> None:
     body = event.key_created
     state.access.drop_expired(timestamp_us(body.device.sign_in_time))
-    token = snapshot_pb.KeptToken(token_hash=body.token_hash, issue_time=body.device.sign_in_time)
-    state.access.add(snapshot_pb.KeptDevice(device=body.device, token=token))
+    token = pb.KeptToken(token_hash=body.token_hash, issue_time=body.device.sign_in_time)
+    state.access.add(pb.KeptDevice(device=body.device, token=token))
 
 
 def signed_out(state: MarketState, event: Event) -> None:
@@ -65,7 +63,7 @@ def signed_out(state: MarketState, event: Event) -> None:
     if body.device_id:
         return  # invited devices and keys have no JWT to reject
 
-    sign_outs = access.sign_outs.setdefault(body.person_id, snapshot_pb.SignOuts(person_id=body.person_id))
+    sign_outs = access.sign_outs.setdefault(body.person_id, pb.SignOuts(person_id=body.person_id))
     sign_outs.last_time.CopyFrom(body.wall_time)
     until_us = timestamp_us(body.wall_time) if body.everywhere else 0
 

@@ -14,9 +14,7 @@ from dispatcher.core.times import timestamp, timestamp_us
 from dispatcher.market.state.devices import device_key
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
-from gig.v1 import access_service_pb2 as access_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import pb
 
 # The maximum number of open invitations and invited devices per person.
 MAX_DEVICES = 50
@@ -40,7 +38,7 @@ def is_invited(state: MarketState, device_id: str) -> bool:
     return parse_market_id(device_id) == state.market_id
 
 
-def find_device(state: MarketState, device_id: str, wall_us: int) -> snapshot_pb.KeptDevice | None:
+def find_device(state: MarketState, device_id: str, wall_us: int) -> pb.KeptDevice | None:
     """Return an invitation or invited device, or None if it is no longer valid or its owner is being erased."""
     record = state.access.device(device_id, wall_us)
     if record is None or PSEUDONYM.fullmatch(record.device.person_id):
@@ -48,7 +46,7 @@ def find_device(state: MarketState, device_id: str, wall_us: int) -> snapshot_pb
     return record
 
 
-def get_devices(state: MarketState, person_id: str, wall_us: int) -> list[access_pb.Device]:
+def get_devices(state: MarketState, person_id: str, wall_us: int) -> list[pb.Device]:
     """Return a person's open invitations, invited devices and keys, oldest first."""
     records = (find_device(state, device_id, wall_us) for device_id in state.access.get_device_ids(person_id))
     return [record.device for record in records if record is not None]
@@ -85,7 +83,7 @@ def is_signed_out(state: MarketState, person_id: str, device_id: str, signed_in_
     return until_us is not None and (signed_in_us <= until_us or not is_stated)
 
 
-def get_token(record: snapshot_pb.KeptDevice, token_hash: bytes) -> snapshot_pb.KeptToken:
+def get_token(record: pb.KeptDevice, token_hash: bytes) -> pb.KeptToken:
     """Return the device's current or previous token with this hash. Raise Unauthenticated if neither matches."""
     for token in (record.token, record.previous):
         if token.token_hash == token_hash:
@@ -103,18 +101,18 @@ def invite(state: MarketState, request: commands.InvitePerson, context: Context)
         raise WrongState("TOO_MANY_DEVICES", text)
 
     record = state.access.devices.get(request.device_id)
-    is_open = record is not None and record.device.kind == access_pb.DEVICE_KIND_INVITATION
+    is_open = record is not None and record.device.kind == pb.DEVICE_KIND_INVITATION
     if request.replaces_code and not is_open:
         raise build_invitation_ended_error()
 
-    invitation = access_pb.Device(
+    invitation = pb.Device(
         device_id=request.device_id,
         person_id=request.person_id,
-        kind=access_pb.DEVICE_KIND_INVITATION,
+        kind=pb.DEVICE_KIND_INVITATION,
         roles=request.roles,
         expire_time=timestamp(request.expire_us),
     )
-    body = events_pb.PersonInvited(
+    body = pb.PersonInvited(
         operator_id=request.operator_id,
         invitation=invitation,
         token_hash=request.token_hash,
@@ -136,22 +134,22 @@ def create_key(state: MarketState, request: commands.CreateKey, context: Context
     person_id = request.person_id
     wall_time = timestamp(request.wall_us)
     for_tracker = request.role == Role.COURIER
-    kind = access_pb.DEVICE_KIND_TRACKER_KEY if for_tracker else access_pb.DEVICE_KIND_CLIENT_KEY
+    kind = pb.DEVICE_KIND_TRACKER_KEY if for_tracker else pb.DEVICE_KIND_CLIENT_KEY
     key_ids = [other.device_id for other in get_devices(state, person_id, request.wall_us) if other.kind == kind]
     if len(key_ids) >= MAX_CLIENT_KEYS:
         raise WrongState("TOO_MANY_KEYS", f"you have {MAX_CLIENT_KEYS} keys: revoke one of them first")
 
-    device = access_pb.Device(
+    device = pb.Device(
         device_id=request.device_id,
         person_id=person_id,
         kind=kind,
         roles=[request.role],
         sign_in_time=wall_time,
     )
-    context.add(key_created=events_pb.KeyCreated(device=device, token_hash=request.token_hash))
+    context.add(key_created=pb.KeyCreated(device=device, token_hash=request.token_hash))
 
     if for_tracker and key_ids:
-        context.add(signed_out=events_pb.SignedOut(person_id=person_id, device_id=key_ids[0], wall_time=wall_time))
+        context.add(signed_out=pb.SignedOut(person_id=person_id, device_id=key_ids[0], wall_time=wall_time))
     return request.device_id
 
 
@@ -170,9 +168,7 @@ def renew(state: MarketState, request: commands.RenewToken, context: Context) ->
 
     wall_time = timestamp(request.wall_us)
     context.add(
-        token_renewed=events_pb.TokenRenewed(
-            device_id=request.device_id, token_hash=request.next_hash, wall_time=wall_time
-        )
+        token_renewed=pb.TokenRenewed(device_id=request.device_id, token_hash=request.next_hash, wall_time=wall_time)
     )
     return request.device_id
 
@@ -182,7 +178,7 @@ def sign_out(state: MarketState, request: commands.SignOut, context: Context) ->
     """Sign a person out of one device or all devices. Raise NotFound if the invited device is not theirs."""
     person_id = request.person_id
     device_id = request.device_id
-    body = events_pb.SignedOut(
+    body = pb.SignedOut(
         operator_id=request.operator_id,
         person_id=person_id,
         everywhere=not device_id,

@@ -12,16 +12,15 @@ from dispatcher.market.shared.client_limits import has_lowered_limit
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.state.standing import GOOD_ACCOUNT, person_key
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from ratings.standing import Level
 
 # The error reason that causes an erasure to be postponed.
 OPEN_ACCOUNT = "OPEN_ACCOUNT"
 
 
-@decides(events_pb.DataAccessed)
-def record_access(_state: MarketState, request: events_pb.DataAccessed, context: Context) -> str:
+@decides(pb.DataAccessed)
+def record_access(_state: MarketState, request: pb.DataAccessed, context: Context) -> str:
     """Record that an operator or reviewer used privileged access to read personal data."""
     context.add(data_accessed=request)
     return ""
@@ -47,7 +46,7 @@ def erase(state: MarketState, request: commands.ErasePerson, context: Context) -
     check_erasable(state, request.person_id)
 
     key = _compute_key_to_keep(state, request.person_id, request.person_id)
-    event = context.add(person_erased=events_pb.PersonErased(pseudonym=request.pseudonym, person_key=key))
+    event = context.add(person_erased=pb.PersonErased(pseudonym=request.pseudonym, person_key=key))
     if context.request_key is None and request.person_id in state.erasures.postponed:
         event.request.CopyFrom(state.erasures.postponed[request.person_id].request)
         event.request.subject_id = request.pseudonym
@@ -59,7 +58,7 @@ def complete_erasure(state: MarketState, request: commands.CompleteErasure, cont
     """Record that an erasure is complete. Retries are idempotent."""
     if request.pseudonym not in state.erasures.completed:
         key = _compute_key_to_keep(state, request.erased_id, request.pseudonym)
-        completed = events_pb.ErasureCompleted(pseudonym=request.pseudonym, events=request.events, person_key=key)
+        completed = pb.ErasureCompleted(pseudonym=request.pseudonym, events=request.events, person_key=key)
         context.add(erasure_completed=completed)
     return request.pseudonym
 
@@ -134,7 +133,7 @@ def check_not_reviewed(state: MarketState, person_id: str) -> None:
         raise WrongState("OPEN_REVIEW", "a review of this account is about to open: wait for the outcome")
 
     for review in state.reviews.open.values():
-        if review.subject_id == person_id and (review.kind != transparency_pb.REVIEW_KIND_PROGRESS or review.held_pay):
+        if review.subject_id == person_id and (review.kind != pb.REVIEW_KIND_PROGRESS or review.held_pay):
             text = "a review of this account is open: wait for the outcome"
             raise WrongState("OPEN_REVIEW", text, review_id=review.review_id)
         if person_id in review.decided_by_ids or any(opinion.reviewer_id == person_id for opinion in review.opinions):

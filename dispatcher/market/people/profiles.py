@@ -9,21 +9,20 @@ from dispatcher.core.times import timestamp
 from dispatcher.market.state.couriers import get_own_wage
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
-from gig.v1 import people_service_pb2 as people_pb
-from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1 import pb
 
 # The maximum number of spreadsheet column headings stored in a profile. The oldest are dropped first.
 MAX_COLUMNS = 200
 OPERATOR_FIELDS = ("roles", "clear_roles", "employment_status", "hourly_wage", "clear_hourly_wage")
 
 
-def get_profile(state: MarketState, person_id: str) -> people_pb.Profile:
+def get_profile(state: MarketState, person_id: str) -> pb.Profile:
     """Return a person's profile, which contains only their ID if it has never been set."""
-    return state.people.profiles.get(person_id) or people_pb.Profile(person_id=person_id)
+    return state.people.profiles.get(person_id) or pb.Profile(person_id=person_id)
 
 
-@decides(SetProfileRequest)
-def set_profile(state: MarketState, request: SetProfileRequest, context: Context) -> str:
+@decides(pb.SetProfileRequest)
+def set_profile(state: MarketState, request: pb.SetProfileRequest, context: Context) -> str:
     """Merge the request's fields into the person's profile, and record the full result."""
     is_own = context.role in (Role.CLIENT, Role.COURIER)
     if is_own:

@@ -10,24 +10,21 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.policy.loading import find_repeated_rows, find_tariff_violations
 from dispatcher.policy.merging import find_removed_parameters
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.operations_service_pb2 import SetClientTariffRequest
-from gig.v1.policy_pb2 import Policy
+from gig.v1 import pb
 
 
-@decides(SetClientTariffRequest)
-def set_client_tariff(state: MarketState, request: SetClientTariffRequest, context: Context) -> str:
+@decides(pb.SetClientTariffRequest)
+def set_client_tariff(state: MarketState, request: pb.SetClientTariffRequest, context: Context) -> str:
     """Record a new version of a client's tariff, unless the fares are unchanged."""
     client_id = request.client_id
     if not (request.fares or request.clear_fares):
         raise InvalidField("fares", "must contain at least one tariff, unless clear_fares is true")
     for index, fare in enumerate(request.fares):
         if fare.kind not in state.job_rules.rates:
-            kind = format_choice(types_pb.JobKind, fare.kind)
+            kind = format_choice(pb.JobKind, fare.kind)
             raise InvalidField(f"fares[{index}].kind", f"the policy has no fare for {kind} jobs")
 
-    policy = Policy(currency_code=state.policy.currency_code, fares=request.fares)
+    policy = pb.Policy(currency_code=state.policy.currency_code, fares=request.fares)
     for path, problem in (*find_tariff_violations(policy), *find_repeated_rows(policy)):
         raise InvalidField(path, problem)
     check_tariff_zones(request.fares, state.zones, "fares")
@@ -35,16 +32,18 @@ def set_client_tariff(state: MarketState, request: SetClientTariffRequest, conte
     current_tariff = state.people.client_tariff(client_id)
     kinds = {fare.kind for fare in request.fares}
     earlier_fares = () if request.clear_fares else current_tariff.fares
-    replaced = Policy(currency_code=policy.currency_code, fares=[fare for fare in earlier_fares if fare.kind in kinds])
+    replaced = pb.Policy(
+        currency_code=policy.currency_code, fares=[fare for fare in earlier_fares if fare.kind in kinds]
+    )
     if paths := find_removed_parameters(replaced, policy):
         raise InvalidField("fares", f"send whole tariffs, or set clear_fares. This would remove {', '.join(paths)}")
 
     fares = [*(fare for fare in earlier_fares if fare.kind not in kinds), *request.fares]
     if list(current_tariff.fares) != fares:
-        tariff = transparency_pb.ClientTariff(client_id=client_id, version=current_tariff.version + 1, fares=fares)
+        tariff = pb.ClientTariff(client_id=client_id, version=current_tariff.version + 1, fares=fares)
         record_intervention(
             context,
-            transparency_pb.INTERVENTION_KIND_SET_CLIENT_TARIFF,
+            pb.INTERVENTION_KIND_SET_CLIENT_TARIFF,
             request,
             client_id=client_id,
             client_tariff=tariff,

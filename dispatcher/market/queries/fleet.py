@@ -17,7 +17,7 @@ from dispatcher.market.rounds.bookings import LATE_NOTICE_US
 from dispatcher.market.shared.reservations import is_reserved
 from dispatcher.market.state.positions import PositionDelta
 from geo.units import Ints
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 
 
 def suitable_couriers(market: Market, job_id: str, now_us: int) -> Ints:
@@ -33,7 +33,7 @@ def suitable_couriers(market: Market, job_id: str, now_us: int) -> Ints:
     return next(suitability.find_suitable(market.state, [job_id], couriers_in_shift(market), now_us))
 
 
-def bookings_without_vehicle(market: Market, now_us: int) -> list[job_pb.Job]:
+def bookings_without_vehicle(market: Market, now_us: int) -> list[pb.Job]:
     """Return the unreserved bookings for which no suitable courier is online.
 
     Only bookings that are due soon are included, because the others may still be served by a later shift.
@@ -60,10 +60,10 @@ def first_pickup_us(
     return suitability.estimate_pickup_us(market.state, job_id, stale_numbers, positions, now_us)
 
 
-def arrival_after_pickup(market: Market, job: job_pb.Job, pickup_us: int | None) -> job_pb.ArrivalEstimate:
+def arrival_after_pickup(market: Market, job: pb.Job, pickup_us: int | None) -> pb.ArrivalEstimate:
     """Return a job's forecast, pushed back to match a pickup time. If that is None, return only the promise."""
     if pickup_us is None:
-        return job_pb.ArrivalEstimate(promise_time=job.arrival.promise_time, probability=job.arrival.probability)
+        return pb.ArrivalEstimate(promise_time=job.arrival.promise_time, probability=job.arrival.probability)
 
     arrival = copy_message(job.arrival)
     direct_us = build_trip(job, market.state.job_rules, pickup_us).times[LAST].begun_us

@@ -15,13 +15,12 @@ from dispatcher.market.jobs.apply import is_timed
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.speeds import get_nominal_pace, get_road_profile
 from geo.travel.fitting import Trips
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
-_TRIP_END_STEPS = (courier_pb.PROGRESS_STEP_PICKED_UP, courier_pb.PROGRESS_STEP_COMPLETED)
+_TRIP_END_STEPS = (pb.PROGRESS_STEP_PICKED_UP, pb.PROGRESS_STEP_COMPLETED)
 
 
-def extract_trips(events: Iterable[events_pb.Event]) -> tuple[Trips, Market]:
+def extract_trips(events: Iterable[pb.Event]) -> tuple[Trips, Market]:
     """Return the driving-only trips in order of completion, and the market as of the last event.
 
     Raises:
@@ -64,7 +63,7 @@ def extract_trips(events: Iterable[events_pb.Event]) -> tuple[Trips, Market]:
     return trips.select(trips_us > 0), market
 
 
-def _drives_directly(state: MarketState, pickup: events_pb.JobPickedUp) -> bool:
+def _drives_directly(state: MarketState, pickup: pb.JobPickedUp) -> bool:
     """Return whether a timed pickup leads straight to the drop-off, with no other stops, service time or windows."""
     job = state.job(pickup.job_id)
     if not is_timed(pickup) or len(state.couriers[job.courier_id].plan) > 1:
@@ -76,10 +75,10 @@ def _drives_directly(state: MarketState, pickup: events_pb.JobPickedUp) -> bool:
     return ordered_until_us(state.visits[job.job_id]) <= since_us
 
 
-def _find_disturbed_jobs(state: MarketState, event: events_pb.Event) -> Iterator[str]:
+def _find_disturbed_jobs(state: MarketState, event: pb.Event) -> Iterator[str]:
     """Yield the IDs of the jobs whose trips this event interrupts or whose timings it makes unreliable."""
     match event.WhichOneof("body"):
-        case "offer_answered" if event.offer_answered.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED:
+        case "offer_answered" if event.offer_answered.outcome == pb.OFFER_OUTCOME_ACCEPTED:
             courier = state.couriers.get(event.offer_answered.courier_id)
             if courier is not None:
                 yield from courier.job_ids

@@ -26,16 +26,7 @@ from dispatcher.market.state.standing import Account
 from dispatcher.policy.defaults import LATE_REPORT_US
 from dispatcher.pricing.tariffs import saturate
 from geo.units import Ints, from_e7
-from gig.v1 import access_service_pb2 as access_pb
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import operations_service_pb2 as operations_pb
-from gig.v1 import people_service_pb2 as people_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from ratings.book import RatingBook, ScoreRules
 
 # A little more than a car covers in the longest upload interval.
@@ -44,12 +35,12 @@ QUEUE_APPROACH_M = 1000.0
 # --- Profiles
 
 
-def profile(market: Market, person_id: str) -> people_pb.Profile:
+def profile(market: Market, person_id: str) -> pb.Profile:
     """Return a person's profile, which contains only their ID if it has never been set."""
     return get_profile(market.state, person_id)
 
 
-def profiles(market: Market) -> Mapping[str, people_pb.Profile]:
+def profiles(market: Market) -> Mapping[str, pb.Profile]:
     """Return all profiles, keyed by person ID."""
     return market.state.people.profiles
 
@@ -57,10 +48,10 @@ def profiles(market: Market) -> Mapping[str, people_pb.Profile]:
 # --- Clients
 
 
-def client_limit_status(market: Market, client_id: str) -> operations_pb.ClientLimitStatus:
+def client_limit_status(market: Market, client_id: str) -> pb.ClientLimitStatus:
     """Return a client's limits and open job count. Unknown clients get the policy's default limits."""
     state = market.state
-    return operations_pb.ClientLimitStatus(
+    return pb.ClientLimitStatus(
         client_id=client_id,
         limits=get_client_limits(state, client_id),
         own_limits=state.people.own_limits.get(find_limits_holder(state, client_id)),
@@ -68,7 +59,7 @@ def client_limit_status(market: Market, client_id: str) -> operations_pb.ClientL
     )
 
 
-def client_tariff(market: Market, client_id: str) -> transparency_pb.ClientTariff:
+def client_tariff(market: Market, client_id: str) -> pb.ClientTariff:
     """Return a client's current tariff. Its fares are empty if the policy's fares apply."""
     return market.state.people.client_tariff(client_id)
 
@@ -76,12 +67,12 @@ def client_tariff(market: Market, client_id: str) -> transparency_pb.ClientTarif
 # --- Couriers
 
 
-def courier(market: Market, courier_id: str) -> courier_pb.Courier:
+def courier(market: Market, courier_id: str) -> pb.Courier:
     """Return a courier by ID, or raise NotFound."""
     return market.state.courier(courier_id)
 
 
-def couriers(market: Market) -> Mapping[str, courier_pb.Courier]:
+def couriers(market: Market) -> Mapping[str, pb.Courier]:
     """Return all couriers, keyed by ID."""
     return market.state.couriers
 
@@ -121,7 +112,7 @@ def online_couriers(market: Market) -> Ints:
     return market.state.columns.online_numbers()
 
 
-def open_advice(market: Market, courier_id: str) -> courier_pb.Nudge | None:
+def open_advice(market: Market, courier_id: str) -> pb.Nudge | None:
     """Return the advice a courier was given on where to wait, or None."""
     return market.state.nudges.advice.get(courier_id)
 
@@ -157,7 +148,7 @@ def logged_position_times_us(market: Market, numbers: Ints) -> Ints:
     return market.state.columns.position_us[numbers]
 
 
-def positions_of_round(market: Market, body: events_pb.RoundSettled) -> PositionDelta:
+def positions_of_round(market: Market, body: pb.RoundSettled) -> PositionDelta:
     """Return the live positions that a round used. The market must be in its state from when the round was opened."""
     return market.state.columns.decode_delta(body)
 
@@ -189,18 +180,18 @@ def rating_book(market: Market, person_id: str) -> RatingBook:
     return market.state.get_rating_book(person_id)
 
 
-def hidden_rating(market: Market, job_id: str) -> rating_pb.Rating | None:
+def hidden_rating(market: Market, job_id: str) -> pb.Rating | None:
     """Return a copy of a job's hidden rating, which only its author may see so far, or None."""
     hidden = market.state.ratings.find_hidden(job_id)
     return None if hidden is None else hidden.rating
 
 
-def hidden_ratings_by(market: Market, rater_id: str) -> list[rating_pb.Rating]:
+def hidden_ratings_by(market: Market, rater_id: str) -> list[pb.Rating]:
     """Return copies of the hidden ratings that a person has given, oldest first."""
     encoded_id = rater_id.encode()
     # Searching the bytes is much faster than parsing every rating.
     candidates = (serialized for serialized in market.state.ratings.hidden.values() if encoded_id in serialized)
-    ratings = (events_pb.RatingHidden.FromString(serialized).rating for serialized in candidates)
+    ratings = (pb.RatingHidden.FromString(serialized).rating for serialized in candidates)
     return [rating for rating in ratings if rating.rater_id == rater_id]
 
 
@@ -209,7 +200,7 @@ def score_rules(market: Market) -> ScoreRules:
     return market.state.parameters.score_rules
 
 
-def reviews(market: Market) -> Mapping[str, transparency_pb.Review]:
+def reviews(market: Market) -> Mapping[str, pb.Review]:
     """Return the open reviews keyed by ID, oldest first."""
     return market.state.reviews.open
 
@@ -243,7 +234,7 @@ def completed_erasure(market: Market, pseudonym: str) -> int | None:
     return None if erasure is None else erasure[0]
 
 
-def find_admission(market: Market, courier_id: str) -> courier_pb.Admission | None:
+def find_admission(market: Market, courier_id: str) -> pb.Admission | None:
     """Return a courier's admission, or None."""
     return market.state.people.admissions.get(courier_id)
 
@@ -274,15 +265,15 @@ def check_not_reviewed(market: Market, person_id: str) -> None:
 # --- Balances
 
 
-def open_accounts(market: Market) -> Mapping[str, Mapping[types_pb.Account.ValueType, types_pb.AccountBalance]]:
+def open_accounts(market: Market) -> Mapping[str, Mapping[pb.Account.ValueType, pb.AccountBalance]]:
     """Return the accounts with a non-zero balance, keyed by person ID and then by account."""
     return market.state.payments.balances
 
 
-def balance(market: Market, person_id: str) -> types_pb.PersonBalance:
+def balance(market: Market, person_id: str) -> pb.PersonBalance:
     """Return a copy of a person's balance, including any postponed erasure. Unknown people have a zero balance."""
     state = market.state
-    person_balance = types_pb.PersonBalance(
+    person_balance = pb.PersonBalance(
         person_id=person_id, accounts=get_open_accounts(state.payments.balances, person_id)
     )
     person_balance.balance.currency_code = state.policy.currency_code
@@ -303,7 +294,7 @@ def balance(market: Market, person_id: str) -> types_pb.PersonBalance:
             "concerns you."
         )
     person_balance.postponed_erasure.CopyFrom(
-        types_pb.PostponedErasure(request_time=erasure.request_time, due_time=erasure.due_time, reason=reason)
+        pb.PostponedErasure(request_time=erasure.request_time, due_time=erasure.due_time, reason=reason)
     )
     return person_balance
 
@@ -313,13 +304,13 @@ def postponed_erasures(market: Market) -> Collection[str]:
     return market.state.erasures.postponed.keys()
 
 
-def hourly_couriers(market: Market) -> list[courier_pb.Courier]:
+def hourly_couriers(market: Market) -> list[pb.Courier]:
     """Return the couriers whose current or most recent shift is paid by the hour."""
     columns = market.state.columns
     return [market.state.couriers[columns.ids[number]] for number in sorted(columns.hourly)]
 
 
-def couriers_keeping_goods(market: Market) -> list[courier_pb.Courier]:
+def couriers_keeping_goods(market: Market) -> list[pb.Courier]:
     """Return the couriers who are offline but still have jobs."""
     columns = market.state.columns
     numbers = np.flatnonzero((columns.end_us != 0) & (columns.jobs == 0))
@@ -355,7 +346,7 @@ def is_awaited(market: Market, courier_id: str) -> bool:
     """Return whether anybody is waiting for a courier. That is so unless all of their stops let riders out."""
     jobs = market.state.jobs
     plan = market.state.couriers[courier_id].plan
-    return any(stop.purpose == PICKUP or jobs[stop.job_id].kind != types_pb.JOB_KIND_RIDE for stop in plan)
+    return any(stop.purpose == PICKUP or jobs[stop.job_id].kind != pb.JOB_KIND_RIDE for stop in plan)
 
 
 def is_near_queue(market: Market, courier_id: str) -> bool:
@@ -375,7 +366,7 @@ def is_paid_by_hour(market: Market, courier_id: str) -> bool:
     return market.state.will_be_hourly(courier_id)
 
 
-def policy_for(market: Market, person_id: str, policy: policy_pb.Policy | None = None) -> policy_pb.Policy:
+def policy_for(market: Market, person_id: str, policy: pb.Policy | None = None) -> pb.Policy:
     """Return a copy of a policy (by default, the current one) with the hourly wage for a person's next shift."""
     own_policy = copy_message(policy or market.state.policy)
     own_policy.employment.hourly_wage = market.state.next_hourly_wage(person_id, policy)
@@ -392,7 +383,7 @@ def accepts_positions(market: Market, courier_id: str) -> bool:
     courier = market.state.couriers.get(courier_id)
     if courier is None:
         return False
-    if courier.state != courier_pb.COURIER_STATE_OFFLINE:
+    if courier.state != pb.COURIER_STATE_OFFLINE:
         return not courier.HasField("break_start_time")
 
     # Ignore jobs lost before the latest shift started, because the courier has since gone offline by choice.
@@ -407,7 +398,7 @@ def accepts_positions(market: Market, courier_id: str) -> bool:
 def works_since(market: Market, courier_id: str, time_us: int) -> bool:
     """Return whether a courier has been online without a break since the given market time."""
     courier = market.state.couriers.get(courier_id)
-    if courier is None or courier.state == courier_pb.COURIER_STATE_OFFLINE:
+    if courier is None or courier.state == pb.COURIER_STATE_OFFLINE:
         return False
     if courier.HasField("break_start_time") or time_us < timestamp_us(courier.break_end_time):
         return False
@@ -417,12 +408,12 @@ def works_since(market: Market, courier_id: str, time_us: int) -> bool:
 # --- Devices (times are wall-clock times in microseconds)
 
 
-def find_device(market: Market, device_id: str, wall_us: int) -> snapshot_pb.KeptDevice | None:
+def find_device(market: Market, device_id: str, wall_us: int) -> pb.KeptDevice | None:
     """Return an open invitation or invited device with its token hashes, or None."""
     return access.find_device(market.state, device_id, wall_us)
 
 
-def devices(market: Market, person_id: str, wall_us: int) -> list[access_pb.Device]:
+def devices(market: Market, person_id: str, wall_us: int) -> list[pb.Device]:
     """Return a person's open invitations, invited devices and keys, oldest first."""
     return access.get_devices(market.state, person_id, wall_us)
 
@@ -430,14 +421,14 @@ def devices(market: Market, person_id: str, wall_us: int) -> list[access_pb.Devi
 def is_tracker(market: Market, device_id: str) -> bool:
     """Return whether a device is a courier's tracker app, which only sends positions."""
     record = market.state.access.devices.get(device_id)
-    return record is not None and record.device.kind == access_pb.DEVICE_KIND_TRACKER_KEY
+    return record is not None and record.device.kind == pb.DEVICE_KIND_TRACKER_KEY
 
 
 def has_invited_device(market: Market, role: Role, wall_us: int) -> bool:
     """Return whether anyone with this role has redeemed an invitation on a device that is still valid."""
     for device_id in market.state.access.devices:
         record = access.find_device(market.state, device_id, wall_us)
-        if record and record.device.kind == access_pb.DEVICE_KIND_INVITED and role in record.device.roles:
+        if record and record.device.kind == pb.DEVICE_KIND_INVITED and role in record.device.roles:
             return True
     return False
 

@@ -12,13 +12,10 @@ from dispatcher.market.surge.multipliers import find_job_kinds
 from dispatcher.pricing.surge import KINDS, NO_SURGE_PERCENT, SurgeField
 from geo.travel.models import TravelTime
 from geo.zones.zone_set import Rule, ZoneSet
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 
-def policy(market: Market) -> policy_pb.Policy:
+def policy(market: Market) -> pb.Policy:
     """Return the current policy. Its version is 0 until the market is opened."""
     return market.state.policy
 
@@ -28,12 +25,12 @@ def time_zone(market: Market) -> ZoneInfo:
     return market.state.time_zone
 
 
-def announced_policy(market: Market) -> oversight_pb.AnnouncedPolicy | None:
+def announced_policy(market: Market) -> pb.AnnouncedPolicy | None:
     """Return the announced policy that will take effect next, or None."""
     return market.state.policy_history.announced
 
 
-def fare_tariff(market: Market, job: job_pb.Job) -> policy_pb.Tariff | None:
+def fare_tariff(market: Market, job: pb.Job) -> pb.Tariff | None:
     """Return the tariff that the client is charged for a job, or None if the policy has none for this kind of job."""
     return market.state.fare_tariff(job)
 
@@ -63,17 +60,17 @@ def zones_geojson(market: Market) -> str:
     return market.state.zones_geojson
 
 
-def pauses(market: Market, now_us: int) -> list[types_pb.IntakePause]:
+def pauses(market: Market, now_us: int) -> list[pb.IntakePause]:
     """Return the active intake pauses, each of which stops new jobs in a zone."""
     return [pause for pause in market.state.pauses.values() if now_us < timestamp_us(pause.until_time)]
 
 
-def zone_pause(market: Market, zone: str) -> types_pb.IntakePause | None:
+def zone_pause(market: Market, zone: str) -> pb.IntakePause | None:
     """Return a zone's latest pause, or None if there is none or an operator has lifted it."""
     return market.state.pauses.get(zone)
 
 
-def find_pause(market: Market, pickup: types_pb.Position, now_us: int) -> types_pb.IntakePause | None:
+def find_pause(market: Market, pickup: pb.Position, now_us: int) -> pb.IntakePause | None:
     """Return the pause that currently blocks new jobs at a pickup, or None."""
     return checks.find_pause(market.state, pickup, now_us)
 
@@ -105,11 +102,11 @@ def travel(market: Market) -> TravelTime:
     return market.state.travel
 
 
-def forecast(market: Market, request: oversight_pb.GetForecastRequest, now_us: int) -> oversight_pb.GetForecastResponse:
+def forecast(market: Market, request: pb.GetForecastRequest, now_us: int) -> pb.GetForecastResponse:
     """Forecast the number of jobs and couriers for the next week. Raise NotFound if the area is unknown."""
     return forecast_week(market.state, request, now_us)
 
 
-def resolve_goods(market: Market, client_id: str, spec: job_pb.JobSpec) -> types_pb.Goods.ValueType:
+def resolve_goods(market: Market, client_id: str, spec: pb.JobSpec) -> pb.Goods.ValueType:
     """Return a delivery's goods type in this market. If tours are disabled, parcels are treated as express."""
     return checks.resolve_goods(market.state, client_id, spec)

@@ -8,14 +8,12 @@ from dispatcher.core.times import SECOND, released_us, timestamp_us
 from dispatcher.market.shared.conduct import record_conduct
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.standing import Account
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from ratings.standing import Conduct, Level
 
-Event = events_pb.Event
+Event = pb.Event
 # A rating with no exclusion cause counts towards the score.
-COUNTS = policy_pb.EXCLUSION_CAUSE_UNSPECIFIED
+COUNTS = pb.EXCLUSION_CAUSE_UNSPECIFIED
 
 
 def rating_hidden(state: MarketState, event: Event) -> None:
@@ -37,8 +35,8 @@ def job_rated(state: MarketState, event: Event) -> None:
     else:
         book.exclude(rating.rated_id)
 
-    if rating.rater == job_pb.ACTOR_CLIENT:
-        if rating.cause == policy_pb.EXCLUSION_CAUSE_SAFETY_REPORT:
+    if rating.rater == pb.ACTOR_CLIENT:
+        if rating.cause == pb.EXCLUSION_CAUSE_SAFETY_REPORT:
             record_conduct(state, rating.rated_id, safety_reports=1.0)
         else:
             record_conduct(state, rating.rated_id)
@@ -53,7 +51,7 @@ def rating_revised(state: MarketState, event: Event) -> None:
     else:
         book.remove(rating.rated_id, rating.counted_stars, rated_at_s, state.parameters.score_rules)
 
-    if rating.rater == job_pb.ACTOR_CLIENT:
+    if rating.rater == pb.ACTOR_CLIENT:
         record_conduct(state, rating.rated_id)
 
 
@@ -73,7 +71,7 @@ def standing_changed(state: MarketState, event: Event) -> None:
         ratings_judged=old_account.ratings_judged,
     )
 
-    if change.decided_by and change.after != policy_pb.STANDING_LEVEL_UNDER_REVIEW:
+    if change.decided_by and change.after != pb.STANDING_LEVEL_UNDER_REVIEW:
         # A human decision covers the account's history so far, so reset the counters that the rules use.
         totals = state.ratings.of_couriers.rated.get(change.person_id)
         judged_count = totals.ratings if totals is not None else 0

@@ -22,27 +22,20 @@ from dispatcher.market.shared.review_procedure import open_review
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.events_pb2 import RatingHidden
-from gig.v1.rating_service_pb2 import RateJobRequest
-from gig.v1.types_pb2 import Reason
+from gig.v1 import pb
 from ratings.book import RatingBook
 from ratings.exclusions import Cause, Circumstances, Exclusion, ExclusionRules, find_exclusion
 
-CLIENT = job_pb.ACTOR_CLIENT
-COURIER = job_pb.ACTOR_COURIER
-SAFETY_REPORT = policy_pb.EXCLUSION_CAUSE_SAFETY_REPORT
+CLIENT = pb.ACTOR_CLIENT
+COURIER = pb.ACTOR_COURIER
+SAFETY_REPORT = pb.EXCLUSION_CAUSE_SAFETY_REPORT
 
 
-@decides(RateJobRequest)
-def rate(state: MarketState, request: RateJobRequest, context: Context) -> str:
+@decides(pb.RateJobRequest)
+def rate(state: MarketState, request: pb.RateJobRequest, context: Context) -> str:
     """Rate a completed job. The rating is either hidden or released together with the other party's."""
     now_us = context.now_us
-    rating = rating_pb.Rating(
+    rating = pb.Rating(
         job_id=request.job_id,
         rater=request.rater,
         rater_id=request.rater_id,
@@ -73,7 +66,7 @@ def rate(state: MarketState, request: RateJobRequest, context: Context) -> str:
 
     finding = _find_exclusion(state, job, rating)
     if finding is not None:
-        rating.cause = parse_enum_value(policy_pb.ExclusionCause, finding.cause.name)
+        rating.cause = parse_enum_value(pb.ExclusionCause, finding.cause.name)
         rating.why.CopyFrom(_build_reason(finding))
 
     if hidden is None and not released and rating.cause != SAFETY_REPORT:
@@ -88,11 +81,11 @@ def rate(state: MarketState, request: RateJobRequest, context: Context) -> str:
         release_ratings(state, [job.job_id], context)
 
     if drafted.cause == SAFETY_REPORT:
-        review = transparency_pb.Review(
-            kind=transparency_pb.REVIEW_KIND_RATING,
+        review = pb.Review(
+            kind=pb.REVIEW_KIND_RATING,
             subject_id=drafted.rated_id,
             decision_id=drafted.decision_id,
-            decision_kind=transparency_pb.DECISION_KIND_EXCLUSION,
+            decision_kind=pb.DECISION_KIND_EXCLUSION,
             job_id=job.job_id,
             statement=format_reason(drafted.why),
             rating=drafted,
@@ -103,12 +96,12 @@ def rate(state: MarketState, request: RateJobRequest, context: Context) -> str:
 
 def release_ratings(state: MarketState, job_ids: Sequence[str], drafts: Drafts) -> None:
     """Release the hidden ratings for these jobs, in the order given."""
-    ratings = [RatingHidden.FromString(state.ratings.hidden[job_id]).rating for job_id in job_ids]
+    ratings = [pb.RatingHidden.FromString(state.ratings.hidden[job_id]).rating for job_id in job_ids]
     for rating in _draft_ratings(state, ratings, drafts):
         set_time(rating.release_time, drafts.now_us)
 
 
-def _draft_ratings(state: MarketState, ratings: Sequence[rating_pb.Rating], drafts: Drafts) -> list[rating_pb.Rating]:
+def _draft_ratings(state: MarketState, ratings: Sequence[pb.Rating], drafts: Drafts) -> list[pb.Rating]:
     """Draft a ``job_rated`` event for each rating and return the drafted ratings. Score changes are cumulative."""
     rules = state.parameters.score_rules
     now_s = drafts.now_us / SECOND
@@ -135,26 +128,26 @@ def _draft_ratings(state: MarketState, ratings: Sequence[rating_pb.Rating], draf
     return drafted
 
 
-def _correct_stars(state: MarketState, book: RatingBook, rating: rating_pb.Rating) -> None:
+def _correct_stars(state: MarketState, book: RatingBook, rating: pb.Rating) -> None:
     """Set the rating's counted stars, based on the current policy and the rater's leniency."""
     rating.policy_version = state.policy.version
     rating.leniency = book.leniency(rating.rater_id, state.parameters.score_rules)
     rating.counted_stars = book.counted_stars(rating.rater_id, rating.stars, state.parameters.score_rules)
 
 
-def _build_reason(finding: Exclusion) -> Reason:
+def _build_reason(finding: Exclusion) -> pb.Reason:
     """Convert an exclusion to the ``Reason`` stored in the event log."""
     if finding.tag:
-        code = types_pb.REASON_CODE_SAFETY_TAG if finding.cause is Cause.SAFETY_REPORT else types_pb.REASON_CODE_TAG
+        code = pb.REASON_CODE_SAFETY_TAG if finding.cause is Cause.SAFETY_REPORT else pb.REASON_CODE_TAG
         return build_reason(code, Value(name=finding.tag))
     return build_reason(_CODES[finding.cause], Value(count=finding.seconds))
 
 
 # Reason codes for exclusions triggered by delays rather than tags.
 _CODES = {
-    Cause.APP_FAULT: types_pb.REASON_CODE_OUTAGE,
-    Cause.LATE_PREPARATION: types_pb.REASON_CODE_LATE_PREPARATION,
-    Cause.LATE_ASSIGNMENT: types_pb.REASON_CODE_LATE_ASSIGNMENT,
+    Cause.APP_FAULT: pb.REASON_CODE_OUTAGE,
+    Cause.LATE_PREPARATION: pb.REASON_CODE_LATE_PREPARATION,
+    Cause.LATE_ASSIGNMENT: pb.REASON_CODE_LATE_ASSIGNMENT,
 }
 
 
@@ -167,10 +160,10 @@ def _find_released(state: MarketState, job_id: str, past: commands.PastJob | Non
     return released
 
 
-def _find_exclusion(state: MarketState, job: job_pb.Job, rating: rating_pb.Rating) -> Exclusion | None:
+def _find_exclusion(state: MarketState, job: pb.Job, rating: pb.Rating) -> Exclusion | None:
     """Return the reason for excluding a rating, or None if it should count."""
     pickup_wait_us = 0
-    if job.kind == types_pb.JOB_KIND_DELIVERY and job.stops[FIRST].HasField("arrive_time"):
+    if job.kind == pb.JOB_KIND_DELIVERY and job.stops[FIRST].HasField("arrive_time"):
         pickup_wait_us = trip_begun_us(job) - timestamp_us(job.stops[FIRST].arrive_time)
 
     # For a scheduled job, measure from when it enters the queue.
@@ -200,9 +193,9 @@ def _find_exclusion(state: MarketState, job: job_pb.Job, rating: rating_pb.Ratin
 
 
 # REVIEW has no counterpart because it is set by a human reviewer rather than a rule.
-check_same_members(Cause, policy_pb.ExclusionCause, without={"REVIEW"})
+check_same_members(Cause, pb.ExclusionCause, without={"REVIEW"})
 
 
-def to_exclusion_cause(cause: policy_pb.ExclusionCause.ValueType) -> Cause:
+def to_exclusion_cause(cause: pb.ExclusionCause.ValueType) -> Cause:
     """Return the cause for a protobuf enum value."""
-    return Cause[value_name(policy_pb.ExclusionCause, cause).upper()]
+    return Cause[value_name(pb.ExclusionCause, cause).upper()]

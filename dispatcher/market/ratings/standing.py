@@ -11,17 +11,13 @@ from dispatcher.market.shared.review_procedure import open_review
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.standing import cause_from_proto
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from ratings.standing import StandingCause
 
 # --- Describing findings
 
 
-def describe_standing_rule(change: rating_pb.StandingChange, language: Language = ENGLISH) -> str:
+def describe_standing_rule(change: pb.StandingChange, language: Language = ENGLISH) -> str:
     """Describe the rule that triggered a standing change, including the supporting figures."""
     message, value_format, limit_format = _TEXTS[cause_from_proto(change.cause)]
     value = _format_number(change.value, value_format, language)
@@ -72,33 +68,33 @@ def change_standing_by_rule(state: MarketState, person_id: str, now_us: int, dra
     change = state.standing.findings[person_id]
     decision_id = _change_standing(state, change, now_us, drafts)
 
-    if change.after == policy_pb.STANDING_LEVEL_UNDER_REVIEW:
-        review = transparency_pb.Review(
-            kind=transparency_pb.REVIEW_KIND_STANDING,
+    if change.after == pb.STANDING_LEVEL_UNDER_REVIEW:
+        review = pb.Review(
+            kind=pb.REVIEW_KIND_STANDING,
             subject_id=person_id,
             decision_id=decision_id,
-            decision_kind=transparency_pb.DECISION_KIND_STANDING,
+            decision_kind=pb.DECISION_KIND_STANDING,
             statement=describe_standing_rule(change),
         )
         open_review(state, drafts, now_us, review)
 
 
-def change_standing_by_human(state: MarketState, change: rating_pb.StandingChange, now_us: int, drafts: Drafts) -> str:
+def change_standing_by_human(state: MarketState, change: pb.StandingChange, now_us: int, drafts: Drafts) -> str:
     """Apply a human's decision and return its ID. Restricted or ended accounts are taken offline."""
     decision_id = _change_standing(state, change, now_us, drafts)
 
     courier_id = state.standing.former_names.resolve_current_id(change.person_id)
-    is_restricted = change.after in (policy_pb.STANDING_LEVEL_RESTRICTED, policy_pb.STANDING_LEVEL_ENDED)
+    is_restricted = change.after in (pb.STANDING_LEVEL_RESTRICTED, pb.STANDING_LEVEL_ENDED)
     if is_restricted:
         end_employee_pins(state, courier_id, drafts)
     if is_restricted and state.is_online(courier_id) and not state.couriers[courier_id].closing:
         reason = "a human restricted or ended the account"
-        couriers.take_offline(state, courier_id, reason, job_pb.FAULT_PLATFORM, drafts)
+        couriers.take_offline(state, courier_id, reason, pb.FAULT_PLATFORM, drafts)
     return decision_id
 
 
-def _change_standing(state: MarketState, change: rating_pb.StandingChange, now_us: int, drafts: Drafts) -> str:
-    event = drafts.add(standing_changed=events_pb.StandingChanged(change=change))
+def _change_standing(state: MarketState, change: pb.StandingChange, now_us: int, drafts: Drafts) -> str:
+    event = drafts.add(standing_changed=pb.StandingChanged(change=change))
     event.standing_changed.decision_id = drafts.new_id("standing", event)
     deadline = timestamp(now_us + duration_us(state.policy.standing.contest_within))
     event.standing_changed.contest_by_time.CopyFrom(deadline)

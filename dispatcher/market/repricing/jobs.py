@@ -13,16 +13,12 @@ from dispatcher.market.jobs.progress import compute_job_top_up, fill_waiting
 from dispatcher.market.state.market import MarketState
 from dispatcher.pricing import prices
 from dispatcher.pricing.tariffs import NO_SURCHARGES, div_round_half_up, to_rates
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.policy_pb2 import Policy
+from gig.v1 import pb
 
 # Lines that are not derived from the trip. Waiting is repriced stop by stop, while the rest keep their amounts.
 CARRIED_LINES = frozenset({prices.WAITING, prices.CARRIED_OVER, prices.MOVED_PICKUP, prices.CALLED_OFF})
 
-StopEnd = events_pb.JobPickedUp | events_pb.StopReported | events_pb.JobCompleted
+StopEnd = pb.JobPickedUp | pb.StopReported | pb.JobCompleted
 
 
 def reprice_waiting(state: MarketState, body: StopEnd, now_us: int) -> None:
@@ -32,8 +28,8 @@ def reprice_waiting(state: MarketState, body: StopEnd, now_us: int) -> None:
         return  # the operator may not have known the actual time
 
     route = get_route(job)
-    rank = FIRST if isinstance(body, events_pb.JobPickedUp) else LAST
-    if isinstance(body, events_pb.StopReported):
+    rank = FIRST if isinstance(body, pb.JobPickedUp) else LAST
+    if isinstance(body, pb.StopReported):
         rank = [stop.stop_id for stop in route].index(body.stop)
 
     _choose_tariffs(state, job)
@@ -43,8 +39,8 @@ def reprice_waiting(state: MarketState, body: StopEnd, now_us: int) -> None:
 
 
 def reprice_completion(
-    state: MarketState, body: events_pb.JobCompleted, logged_policy: Policy, now_us: int
-) -> oversight_pb.KeptReason.ValueType | None:
+    state: MarketState, body: pb.JobCompleted, logged_policy: pb.Policy, now_us: int
+) -> pb.KeptReason.ValueType | None:
     """Reprice a completion's postings under the state's policy, or return the reason they cannot be repriced.
 
     Args:
@@ -55,17 +51,17 @@ def reprice_completion(
     """
     job = state.jobs[body.job_id]
     if any(stop.purpose == HANDOVER for stop in job.stops):
-        return oversight_pb.KEPT_REASON_HANDOVER
+        return pb.KEPT_REASON_HANDOVER
     interrupted = state.incidents.find_interrupted(body.job_id, body.courier_id)
     if interrupted and interrupted.advance_minor_units:
-        return oversight_pb.KEPT_REASON_ADJUSTMENT
+        return pb.KEPT_REASON_ADJUSTMENT
 
     logged_state = copy(state)
     logged_state.policy = logged_policy
     before = _price_trip(logged_state, job)
     after = _price_trip(state, job)
     if before is None or after is None or not _reproduces(before, job):
-        return oversight_pb.KEPT_REASON_NO_TARIFF
+        return pb.KEPT_REASON_NO_TARIFF
 
     if any(line.kind == prices.METER for line in job.fare.lines):
         # Assume that the taximeter would change in proportion to the tariff.
@@ -83,19 +79,19 @@ def reprice_completion(
     return None
 
 
-def _get_pricing_time_us(state: MarketState, job: job_pb.Job) -> int:
+def _get_pricing_time_us(state: MarketState, job: pb.Job) -> int:
     if job.HasField("quote_expire_time"):
         return timestamp_us(job.quote_expire_time) - duration_us(state.policy.jobs.quote_validity)
     return timestamp_us(job.place_time)
 
 
-def _choose_tariffs(state: MarketState, job: job_pb.Job) -> None:
+def _choose_tariffs(state: MarketState, job: pb.Job) -> None:
     due_us = due_pickup_us(job)
     is_scheduled = due_us > timestamp_us(job.place_time)
     state.choose_tariffs(job, due_us if is_scheduled else _get_pricing_time_us(state, job))
 
 
-def _price_trip(state: MarketState, job: job_pb.Job) -> job_pb.Job | None:
+def _price_trip(state: MarketState, job: pb.Job) -> pb.Job | None:
     """Return a copy of a job priced under the state's policy, or None if the policy has no tariff for it."""
     priced = copy_message(job)
     _choose_tariffs(state, priced)
@@ -121,10 +117,10 @@ def _price_trip(state: MarketState, job: job_pb.Job) -> job_pb.Job | None:
     return priced
 
 
-def _reproduces(priced: job_pb.Job, job: job_pb.Job) -> bool:
+def _reproduces(priced: pb.Job, job: pb.Job) -> bool:
     """Return whether a tariff reproduces a job's logged prices. It will not if, for example, a plugin set them."""
 
-    def sum_estimate(price: types_pb.Price) -> int:
+    def sum_estimate(price: pb.Price) -> int:
         return sum(line.minor_units for line in price.lines if line.kind != prices.METER)
 
     # An offer to an hourly courier has no pay to compare.

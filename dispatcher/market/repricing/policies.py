@@ -6,7 +6,7 @@ from dispatcher.core.errors import PolicyError
 from dispatcher.core.messages import copy_message
 from dispatcher.policy.defaults import fill_in
 from dispatcher.policy.document import diff_policies
-from gig.v1.policy_pb2 import Policy
+from gig.v1 import pb
 
 # Prefixes of the parameters that affect pay, but whose effect cannot be derived from the log.
 UNEVALUATED_PAY = (
@@ -30,7 +30,7 @@ UNEVALUATED_PAY = (
 )
 
 
-def with_prices(base: Policy, proposed: Policy) -> Policy:
+def with_prices(base: pb.Policy, proposed: pb.Policy) -> pb.Policy:
     """Return a copy of ``base`` with the fares, pay, tax, wage, floors and surge amounts from ``proposed``.
 
     Raises:
@@ -42,7 +42,7 @@ def with_prices(base: Policy, proposed: Policy) -> Policy:
     merged = copy_message(base)
     for name in ("fares", "pays", "floors", "pay_period"):
         merged.ClearField(name)
-    merged.MergeFrom(Policy(fares=proposed.fares, pays=proposed.pays, floors=proposed.floors))
+    merged.MergeFrom(pb.Policy(fares=proposed.fares, pays=proposed.pays, floors=proposed.floors))
     merged.tax_basis_points = proposed.tax_basis_points
 
     if proposed.HasField("pay_period"):
@@ -56,19 +56,19 @@ def with_prices(base: Policy, proposed: Policy) -> Policy:
     return merged
 
 
-def changes_prices(current: Policy, proposed: Policy) -> bool:
+def changes_prices(current: pb.Policy, proposed: pb.Policy) -> bool:
     """Return whether repricing can evaluate any of the changed parameters. May raise PolicyError."""
     return bool(diff_policies(current, with_prices(current, proposed)))
 
 
-def list_unevaluated(current: Policy, proposed: Policy) -> list[str]:
+def list_unevaluated(current: pb.Policy, proposed: pb.Policy) -> list[str]:
     """Return the changed parameters that repricing cannot evaluate, such as matching weights. May raise PolicyError."""
     policies = with_prices(current, proposed), copy_message(proposed)
     for policy in policies:
         fill_in(policy)
     parameters = [parameter for parameter, *_ in diff_policies(*policies)]
 
-    def get_kinds(policy: Policy, name: str) -> set[int]:
+    def get_kinds(policy: pb.Policy, name: str) -> set[int]:
         return {tariff.kind for tariff in getattr(policy, name)}
 
     # Removing the tariff for a kind of job means that it can no longer be ordered.

@@ -22,21 +22,17 @@ from dispatcher.market.repricing.jobs import reprice_completion, reprice_waiting
 from dispatcher.market.repricing.policies import list_unevaluated, with_prices
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.pricing import floors
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1.months_pb2 import Shift
-from gig.v1.policy_pb2 import Policy
-from gig.v1.types_pb2 import Postings
+from gig.v1 import pb
 
-Event = events_pb.Event
+Event = pb.Event
 
 # The events that always keep their posted amounts.
 KEPT_EVENTS = {
-    "job_cancelled": oversight_pb.KEPT_REASON_CANCELLATION,
-    "job_released": oversight_pb.KEPT_REASON_CANCELLATION,
-    "reservation_ended": oversight_pb.KEPT_REASON_CANCELLATION,
-    "job_failed": oversight_pb.KEPT_REASON_FAILURE,
-    "job_handed_over": oversight_pb.KEPT_REASON_HANDOVER,
+    "job_cancelled": pb.KEPT_REASON_CANCELLATION,
+    "job_released": pb.KEPT_REASON_CANCELLATION,
+    "reservation_ended": pb.KEPT_REASON_CANCELLATION,
+    "job_failed": pb.KEPT_REASON_FAILURE,
+    "job_handed_over": pb.KEPT_REASON_HANDOVER,
 }
 REPRICED_EVENTS = WITH_POSTINGS | {"policy_set", "courier_online", "job_picked_up"}
 
@@ -48,7 +44,7 @@ class _Totals:
         self.pay = Counter[str]()
         self.by_account = Counter[int]()
 
-    def add(self, postings: Postings) -> None:
+    def add(self, postings: pb.Postings) -> None:
         for leg in postings.legs:
             if leg.line not in journal.PASSED_ON:
                 self.by_account[leg.account] += leg.minor_units
@@ -71,7 +67,7 @@ class Repricing:
         PolicyError: The policies have different currencies.
     """
 
-    def __init__(self, market: Market, current: Policy, proposed: Policy, start_us: int = 0) -> None:
+    def __init__(self, market: Market, current: pb.Policy, proposed: pb.Policy, start_us: int = 0) -> None:
         self._market = market
         self._current = current
         self._proposed = with_prices(current, proposed)
@@ -89,13 +85,13 @@ class Repricing:
         after.add(event)
         before.add(event)
 
-    def finish(self) -> oversight_pb.PolicyPreview:
+    def finish(self) -> pb.PolicyPreview:
         """Return the comparison, with the couriers who lose the most listed first."""
         baseline, proposal = self._replays or self._start()
         before = baseline.finish()
         after = proposal.finish()
 
-        preview = oversight_pb.PolicyPreview(
+        preview = pb.PolicyPreview(
             start_time=timestamp(self._start_us),
             end_time=timestamp(self._market.time_us),
             currency_code=self._current.currency_code,
@@ -131,7 +127,9 @@ class Repricing:
 class _Replay:
     """Applies events to a private market at one policy's prices. ``only_jobs`` limits which jobs are repriced."""
 
-    def __init__(self, market: Market, prices: Policy, start_us: int, only_jobs: Container[str] | None = None) -> None:
+    def __init__(
+        self, market: Market, prices: pb.Policy, start_us: int, only_jobs: Container[str] | None = None
+    ) -> None:
         state = market.state
         self._market = market
         self._state = state
@@ -147,12 +145,12 @@ class _Replay:
 
         self.completed_jobs = 0
         self.policy_changes = 0
-        self.kept: Counter[oversight_pb.KeptReason.ValueType] = Counter()
+        self.kept: Counter[pb.KeptReason.ValueType] = Counter()
         self.worked_s = Counter[str]()
         # Each repriced job's serialised postings, original and repriced, keyed by job ID.
         self.amounts: dict[str, tuple[bytes, bytes]] = {}
 
-        body = events_pb.PolicySet(
+        body = pb.PolicySet(
             policy=with_prices(state.policy, prices),
             time_zone_rules=state.time_zone_rules,
             roads_digest=state.roads_digest,
@@ -161,7 +159,7 @@ class _Replay:
         self._schedule_period_end(start_us)
 
     @property
-    def _logged_policy(self) -> Policy:
+    def _logged_policy(self) -> pb.Policy:
         return self._logged_policies[max(self._logged_policies)]
 
     def add(self, event: Event) -> None:
@@ -200,28 +198,28 @@ class _Replay:
         """Reprice an event in place and return it."""
         state = self._state
         match body := getattr(event, kind):
-            case events_pb.PolicySet():
+            case pb.PolicySet():
                 self.policy_changes += 1
                 self._logged_policies[body.policy.version] = copy_message(body.policy)
                 body.policy.CopyFrom(with_prices(body.policy, self._prices))
                 body.keeps_terms = False
-            case events_pb.CourierOnline():
+            case pb.CourierOnline():
                 self._started_shift.add(body.courier_id)
                 body.hourly_wage = state.next_hourly_wage(body.courier_id)
-            case events_pb.CourierOffline():
+            case pb.CourierOffline():
                 self._reprice_shift_end(body, now_us)
-            case events_pb.ShiftRevised():
+            case pb.ShiftRevised():
                 self._reprice_correction(body.courier_id, body.shift, body.earlier_shift, body.postings)
-            case events_pb.OperatorActed(intervention=action) if action.HasField("shift"):
+            case pb.OperatorActed(intervention=action) if action.HasField("shift"):
                 self._reprice_correction(action.courier_id, action.shift, action.earlier_shift, body.postings)
-            case events_pb.JobPickedUp():
+            case pb.JobPickedUp():
                 reprice_waiting(state, body, now_us)
-            case events_pb.StopReported() if body.step in ENDS_STOP:
+            case pb.StopReported() if body.step in ENDS_STOP:
                 reprice_waiting(state, body, now_us)
-            case events_pb.JobCompleted():
+            case pb.JobCompleted():
                 self._reprice_job(event, now_us)
             case _ if any(_is_fare_or_pay(leg.account, leg.line) for leg in body.postings.legs):
-                self.kept[KEPT_EVENTS.get(kind, oversight_pb.KEPT_REASON_ADJUSTMENT)] += 1
+                self.kept[KEPT_EVENTS.get(kind, pb.KEPT_REASON_ADJUSTMENT)] += 1
                 if event.operator_acted.HasField("work_time"):
                     self._restore_corrected_job(body)
         return event
@@ -234,7 +232,7 @@ class _Replay:
 
         logged_policy = self._logged_policies.get(self._state.jobs[body.job_id].policy_version, self._logged_policy)
         posted = copy_message(body.postings)
-        reason: oversight_pb.KeptReason.ValueType | None = oversight_pb.KEPT_REASON_NO_TARIFF
+        reason: pb.KeptReason.ValueType | None = pb.KEPT_REASON_NO_TARIFF
         if self._only_jobs is None or body.job_id in self._only_jobs:
             reason = reprice_completion(self._state, body, logged_policy, now_us)
         drop_job_pay(self._state, [event])
@@ -243,21 +241,21 @@ class _Replay:
         else:
             self.amounts[body.job_id] = posted.SerializeToString(), body.postings.SerializeToString()
 
-    def _restore_corrected_job(self, body: events_pb.OperatorActed) -> None:
+    def _restore_corrected_job(self, body: pb.OperatorActed) -> None:
         """Undo the repricing of a job that an operator rebills, because the correction refers to its posted amounts."""
         for job_id in self.amounts.keys() & body.intervention.job_ids:
-            posted, repriced = map(Postings.FromString, self.amounts.pop(job_id))
+            posted, repriced = map(pb.Postings.FromString, self.amounts.pop(job_id))
             body.postings.legs.extend(journal.subtract(posted.legs, repriced.legs))
 
-    def _keep_if_held(self, postings: Postings) -> bool:
+    def _keep_if_held(self, postings: pb.Postings) -> bool:
         is_held = any(leg.held and leg.line not in journal.PASSED_ON for leg in postings.legs)
         if is_held:
-            self.kept[oversight_pb.KEPT_REASON_HELD_PAY] += 1
+            self.kept[pb.KEPT_REASON_HELD_PAY] += 1
         return is_held
 
     # --- Shifts
 
-    def _reprice_shift_end(self, body: events_pb.CourierOffline, now_us: int) -> None:
+    def _reprice_shift_end(self, body: pb.CourierOffline, now_us: int) -> None:
         state = self._state
         at_us = occurred_us(body, now_us)
         if body.HasField("shift"):
@@ -278,7 +276,7 @@ class _Replay:
             end_shift(state, body.courier_id, body.reason, None, at_us, drafts)
             body.postings.CopyFrom(drafts.events[0].courier_offline.postings)
 
-    def _reprice_correction(self, courier_id: str, shift: Shift, earlier: Shift, postings: Postings) -> None:
+    def _reprice_correction(self, courier_id: str, shift: pb.Shift, earlier: pb.Shift, postings: pb.Postings) -> None:
         """Reprice a corrected timesheet entry, unless its shift started before the period."""
         state = self._state
         self.worked_s[courier_id] += shift.worked.seconds - earlier.worked.seconds
@@ -293,7 +291,7 @@ class _Replay:
         corrected = self._price_timesheet(courier_id, shift, wage)
         postings.CopyFrom(wages.build_wage_postings(corrected, courier_id, state.policy.currency_code, posted))
 
-    def _price_timesheet(self, courier_id: str, shift: Shift, wage: int) -> Shift:
+    def _price_timesheet(self, courier_id: str, shift: pb.Shift, wage: int) -> pb.Shift:
         times_s = shift.start_time.seconds, shift.end_time.seconds, shift.breaks.seconds
         return price_shift(self._state, courier_id, *times_s, wage)
 

@@ -24,14 +24,13 @@ from dispatcher.market.shared.updates import (
 )
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.offers import ClosedOffer
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
-Event = events_pb.Event
+Event = pb.Event
 
 
 # If a reservation ends for one of these causes, the job is not offered to that courier again.
-_EXCLUDING_CAUSES = frozenset({events_pb.RESERVATION_END_GIVEN_BACK, events_pb.RESERVATION_END_NOT_CONFIRMED})
+_EXCLUDING_CAUSES = frozenset({pb.RESERVATION_END_GIVEN_BACK, pb.RESERVATION_END_NOT_CONFIRMED})
 
 
 def reservation_offered(state: MarketState, event: Event) -> None:
@@ -55,8 +54,8 @@ def reservation_answered(state: MarketState, event: Event) -> None:
     state.offers.for_reservations.pop(body.offer_id)
     state.offers.closed[body.offer_id] = ClosedOffer(body.courier_id, body.outcome, state.time_us, (body.job_id,))
 
-    if body.outcome != courier_pb.OFFER_OUTCOME_ACCEPTED:
-        if body.outcome != courier_pb.OFFER_OUTCOME_WITHDRAWN:
+    if body.outcome != pb.OFFER_OUTCOME_ACCEPTED:
+        if body.outcome != pb.OFFER_OUTCOME_WITHDRAWN:
             exclude_courier(state, body.job_id, body.courier_id)
         reopen(state, job)
         return
@@ -86,7 +85,7 @@ def reservation_confirmed(state: MarketState, event: Event) -> None:
 
 def reservation_ended(state: MarketState, event: Event) -> None:
     body = event.reservation_ended
-    if body.cause == events_pb.RESERVATION_END_GIVEN_BACK:
+    if body.cause == pb.RESERVATION_END_GIVEN_BACK:
         note_setback(state, body.job_id, body.courier_id, body.reason)
     if body.cause in _EXCLUDING_CAUSES:
         exclude_courier(state, body.job_id, body.courier_id)

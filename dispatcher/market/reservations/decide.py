@@ -25,32 +25,25 @@ from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.policy.defaults import reservation_notice_us
 from dispatcher.pricing.cancellation import find_cancellation_row
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import ConfirmReservationRequest, GiveBackReservationRequest
+from gig.v1 import pb
 from matching.filters.registry import FILTERS
 
 # Causes that result from a person's own action. All others are market decisions about the courier and get an ID.
 _OWN_ACTS = frozenset(
     {
-        events_pb.RESERVATION_END_GIVEN_BACK,
-        events_pb.RESERVATION_END_CANCELLED,
-        events_pb.RESERVATION_END_CHANGED,
-        events_pb.RESERVATION_END_UNASSIGNED,
+        pb.RESERVATION_END_GIVEN_BACK,
+        pb.RESERVATION_END_CANCELLED,
+        pb.RESERVATION_END_CHANGED,
+        pb.RESERVATION_END_UNASSIGNED,
     }
 )
 
 
-def answer_ahead(
-    state: MarketState, offer: offer_pb.Offer, answer: courier_pb.OfferAnswer, now_us: int, drafts: Drafts
-) -> None:
+def answer_ahead(state: MarketState, offer: pb.Offer, answer: pb.OfferAnswer, now_us: int, drafts: Drafts) -> None:
     """Draft a courier's answer to a reservation offer, or withdraw the offer if they are no longer eligible."""
     job = state.job(offer.jobs[0].job_id)
     next_state(job, Step.RESERVE)
-    is_accepted = answer.answer == courier_pb.ANSWER_ACCEPT
+    is_accepted = answer.answer == pb.ANSWER_ACCEPT
     if is_accepted:
         state.standing.account(offer.courier_id).check_unrestricted()
 
@@ -59,35 +52,35 @@ def answer_ahead(
         choice = evaluate_courier(state, job, offer.courier_id, PositionDelta.none(), now_us, by_operator=by_operator)
         if choice.removed:
             reason = FILTERS[next(iter(choice.removed))].why_no_offer
-            drafts.add(reservation_answered=_build_answer(offer, courier_pb.OFFER_OUTCOME_WITHDRAWN, reason))
+            drafts.add(reservation_answered=_build_answer(offer, pb.OFFER_OUTCOME_WITHDRAWN, reason))
             return
 
     if is_accepted:
         agree_ahead(state, offer, answer.reason, drafts)
     else:
-        drafts.add(reservation_answered=_build_answer(offer, courier_pb.OFFER_OUTCOME_DECLINED, answer.reason))
+        drafts.add(reservation_answered=_build_answer(offer, pb.OFFER_OUTCOME_DECLINED, answer.reason))
 
 
-def agree_ahead(state: MarketState, offer: offer_pb.Offer, reason: str, drafts: Drafts) -> None:
+def agree_ahead(state: MarketState, offer: pb.Offer, reason: str, drafts: Drafts) -> None:
     """Draft the acceptance of a reservation offer. An hourly courier's reservation is confirmed immediately."""
-    drafts.add(reservation_answered=_build_answer(offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason))
+    drafts.add(reservation_answered=_build_answer(offer, pb.OFFER_OUTCOME_ACCEPTED, reason))
     if state.will_be_hourly(offer.courier_id):
         confirm_for_employee(offer.jobs[0].job_id, offer.courier_id, drafts)
 
 
 def confirm_for_employee(job_id: str, courier_id: str, drafts: Drafts) -> None:
     """Draft the automatic confirmation of an hourly courier's reservation."""
-    confirmed = events_pb.ReservationConfirmed(job_id=job_id, courier_id=courier_id, paid_by_hour=True)
+    confirmed = pb.ReservationConfirmed(job_id=job_id, courier_id=courier_id, paid_by_hour=True)
     drafts.add(reservation_confirmed=confirmed)
 
 
-def time_out(offer: offer_pb.Offer, drafts: Drafts) -> None:
+def time_out(offer: pb.Offer, drafts: Drafts) -> None:
     """Draft the timeout of an unanswered reservation offer."""
-    drafts.add(reservation_answered=_build_answer(offer, courier_pb.OFFER_OUTCOME_TIMED_OUT, "no answer in time"))
+    drafts.add(reservation_answered=_build_answer(offer, pb.OFFER_OUTCOME_TIMED_OUT, "no answer in time"))
 
 
-@decides(ConfirmReservationRequest)
-def confirm(state: MarketState, request: ConfirmReservationRequest, context: Context) -> str:
+@decides(pb.ConfirmReservationRequest)
+def confirm(state: MarketState, request: pb.ConfirmReservationRequest, context: Context) -> str:
     """Confirm a reservation, once the market has requested confirmation."""
     job = _get_reserved_job(state, request.job_id, request.courier_id, Step.CONFIRM)
     reservation = job.reservation
@@ -112,29 +105,29 @@ def confirm(state: MarketState, request: ConfirmReservationRequest, context: Con
         )
         raise WrongState("SHIFT_ENDS_BEFORE_PICKUP", text, job_id=job.job_id)
 
-    confirmed = events_pb.ReservationConfirmed(job_id=job.job_id, courier_id=courier.courier_id)
+    confirmed = pb.ReservationConfirmed(job_id=job.job_id, courier_id=courier.courier_id)
     context.add(reservation_confirmed=confirmed)
     return job.job_id
 
 
-@decides(GiveBackReservationRequest)
-def give_back(state: MarketState, request: GiveBackReservationRequest, context: Context) -> str:
+@decides(pb.GiveBackReservationRequest)
+def give_back(state: MarketState, request: pb.GiveBackReservationRequest, context: Context) -> str:
     """Give back a reserved job, without any penalty for the courier."""
     job = _get_reserved_job(state, request.job_id, request.courier_id, Step.GIVE_BACK)
-    end_reservation(job, events_pb.RESERVATION_END_GIVEN_BACK, context, request.reason)
+    end_reservation(job, pb.RESERVATION_END_GIVEN_BACK, context, request.reason)
     return job.job_id
 
 
 def end_reservation(
-    job: job_pb.Job,
-    cause: events_pb.ReservationEnd.ValueType,
+    job: pb.Job,
+    cause: pb.ReservationEnd.ValueType,
     drafts: Drafts,
     reason: str = "",
     late_us: int | None = None,
 ) -> None:
     """Draft the end of a reservation. ``late_us`` is how late the courier would have arrived, in microseconds."""
     event = drafts.add(
-        reservation_ended=events_pb.ReservationEnded(
+        reservation_ended=pb.ReservationEnded(
             job_id=job.job_id,
             courier_id=job.reservation.courier_id,
             cause=cause,
@@ -150,17 +143,17 @@ def end_confirmed(state: MarketState, courier_id: str, drafts: Drafts) -> None:
     """End a courier's confirmed reservations when they go offline. Jobs pinned to an employee are kept."""
     for job in list_reserved_jobs(state, courier_id):
         if job.reservation.state == CONFIRMED and not is_pinned_to_employee(state, job):
-            end_reservation(job, events_pb.RESERVATION_END_OFFLINE, drafts)
+            end_reservation(job, pb.RESERVATION_END_OFFLINE, drafts)
 
 
 def end_employee_pins(state: MarketState, courier_id: str, drafts: Drafts) -> None:
     """End the reservations of an employee who is no longer allowed to work."""
     for job in list_reserved_jobs(state, courier_id):
         if is_pinned_to_employee(state, job):
-            end_reservation(job, events_pb.RESERVATION_END_MAY_NOT_WORK, drafts)
+            end_reservation(job, pb.RESERVATION_END_MAY_NOT_WORK, drafts)
 
 
-def is_late(state: MarketState, job: job_pb.Job, now_us: int) -> bool:
+def is_late(state: MarketState, job: pb.Job, now_us: int) -> bool:
     """Return whether a courier has reserved the job, and it is too late to end the reservation for free."""
     if not is_reserved(job) or is_immediate(state, job) or job.reservation.courier_id not in state.couriers:
         return False
@@ -171,8 +164,8 @@ def is_late(state: MarketState, job: job_pb.Job, now_us: int) -> bool:
 
 
 def build_late_fee(
-    state: MarketState, job: job_pb.Job, by: job_pb.Actor.ValueType, fault: job_pb.Fault.ValueType, now_us: int
-) -> types_pb.Postings | None:
+    state: MarketState, job: pb.Job, by: pb.Actor.ValueType, fault: pb.Fault.ValueType, now_us: int
+) -> pb.Postings | None:
     """Return the fee and compensation postings for ending the job's reservation now, or None if it is free."""
     if not is_late(state, job, now_us):
         return None
@@ -183,11 +176,11 @@ def build_late_fee(
 
 def end_reservation_or_offer(
     state: MarketState,
-    job: job_pb.Job,
-    cause: events_pb.ReservationEnd.ValueType,
+    job: pb.Job,
+    cause: pb.ReservationEnd.ValueType,
     reason: str,
     drafts: Drafts,
-    fee: types_pb.Postings | None = None,
+    fee: pb.Postings | None = None,
 ) -> None:
     """End a job's reservation or withdraw its reservation offer, for a reason outside the courier's control.
 
@@ -201,10 +194,10 @@ def end_reservation_or_offer(
             event.reservation_ended.decision_id = drafts.new_id("cancellation", event)
     elif job.reservation.state == OFFERED:
         offer = state.offers.for_reservations[job.reservation.offer_id]
-        drafts.add(reservation_answered=_build_answer(offer, courier_pb.OFFER_OUTCOME_WITHDRAWN, reason))
+        drafts.add(reservation_answered=_build_answer(offer, pb.OFFER_OUTCOME_WITHDRAWN, reason))
 
 
-def request_confirmation(job: job_pb.Job, confirm_by_us: int, drafts: Drafts) -> None:
+def request_confirmation(job: pb.Job, confirm_by_us: int, drafts: Drafts) -> None:
     """Draft a request for the courier to confirm their reservation."""
     event = drafts.add().confirmation_requested
     event.job_id = job.job_id
@@ -213,10 +206,8 @@ def request_confirmation(job: job_pb.Job, confirm_by_us: int, drafts: Drafts) ->
     event.confirm_by_time.FromMicroseconds(confirm_by_us)
 
 
-def _build_answer(
-    offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome.ValueType, reason: str
-) -> events_pb.ReservationAnswered:
-    return events_pb.ReservationAnswered(
+def _build_answer(offer: pb.Offer, outcome: pb.OfferOutcome.ValueType, reason: str) -> pb.ReservationAnswered:
+    return pb.ReservationAnswered(
         job_id=offer.jobs[0].job_id,
         offer_id=offer.offer_id,
         courier_id=offer.courier_id,
@@ -225,11 +216,11 @@ def _build_answer(
     )
 
 
-def _get_reserved_job(state: MarketState, job_id: str, courier_id: str, step: Step) -> job_pb.Job:
+def _get_reserved_job(state: MarketState, job_id: str, courier_id: str, step: Step) -> pb.Job:
     """Return a job that the courier has reserved, or raise NotFound, NotYours or WrongState."""
     job = state.job(job_id)
     is_own = job.reservation.courier_id == courier_id and job.reservation.state in RESERVED
-    if job.state == job_pb.JOB_STATE_SCHEDULED and not is_own:
+    if job.state == pb.JOB_STATE_SCHEDULED and not is_own:
         raise NotYours("NOT_YOUR_RESERVATION", f"you have not reserved job {job_id!r}", job_id=job_id)
 
     next_state(job, step)

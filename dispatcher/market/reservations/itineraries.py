@@ -24,21 +24,19 @@ from dispatcher.market.state.couriers import CourierColumns
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.vehicles import default_capacity
 from geo.units import to_e7
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.filters.registry import Reach
 from matching.solve.planning.bookings import plan_run
 
 # The search budget per run, in seconds. It is measured by counting work rather than by the clock.
 SEARCH_BUDGET_S = 0.4
 # Fallback vehicle for a courier who has never been online, if the policy does not specify capacities.
-_UNKNOWN_VEHICLE = courier_pb.CourierProfile(
-    vehicle_type=types_pb.VEHICLE_TYPE_VAN, capacity=types_pb.Load(persons=10**3, parcels=10**4, weight_grams=10**8)
+_UNKNOWN_VEHICLE = pb.CourierProfile(
+    vehicle_type=pb.VEHICLE_TYPE_VAN, capacity=pb.Load(persons=10**3, parcels=10**4, weight_grams=10**8)
 )
 
 
-def find_run_day(state: MarketState, job: job_pb.Job, now_us: int) -> date:
+def find_run_day(state: MarketState, job: pb.Job, now_us: int) -> date:
     """Return the local date of the run that a job belongs to. Overdue jobs belong to today's run."""
     return to_local_day(max(due_pickup_us(job), now_us), state.time_zone)
 
@@ -91,11 +89,11 @@ def _plan(problem: PlanProblem, planned_run: list[int]) -> Plan:
     return Plan(plan.stops, violations)
 
 
-def _begin_shift(view: MarketState, courier_id: str, position: types_pb.Position, at_us: int) -> None:
+def _begin_shift(view: MarketState, courier_id: str, position: pb.Position, at_us: int) -> None:
     """Modify a copy of the state so that this is its only courier, starting a shift at the given place and time."""
-    courier = courier_pb.Courier(
+    courier = pb.Courier(
         courier_id=courier_id,
-        state=courier_pb.COURIER_STATE_FREE,
+        state=pb.COURIER_STATE_FREE,
         profile=_guess_vehicle(view, courier_id),
         online_time=timestamp(at_us),
         free_time=timestamp(at_us),
@@ -108,7 +106,7 @@ def _begin_shift(view: MarketState, courier_id: str, position: types_pb.Position
     view.columns.begin_at(1, to_e7(position.latitude), to_e7(position.longitude), at_us)
 
 
-def _guess_vehicle(state: MarketState, courier_id: str) -> courier_pb.CourierProfile:
+def _guess_vehicle(state: MarketState, courier_id: str) -> pb.CourierProfile:
     """Return the vehicle from the courier's last shift, falling back to the largest one in the policy."""
     if courier_id in state.couriers:
         return state.couriers[courier_id].profile
@@ -117,4 +115,4 @@ def _guess_vehicle(state: MarketState, courier_id: str) -> courier_pb.CourierPro
 
     largest = max(state.policy.capacities, key=lambda vehicle: to_amounts(vehicle.capacity)[::-1])
     capacity = default_capacity(state, courier_id, largest.vehicle_type)
-    return courier_pb.CourierProfile(vehicle_type=largest.vehicle_type, capacity=capacity)
+    return pb.CourierProfile(vehicle_type=largest.vehicle_type, capacity=capacity)

@@ -29,8 +29,7 @@ from dispatcher.market.state.quarantine import QuarantinedItems
 from dispatcher.market.travel.roads import courier_legs_us
 from dispatcher.market.travel.speeds import get_pace, get_travel_model
 from geo.units import Ints
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import pb
 from matching.edges.graph import Candidates
 from matching.filters.registry import EligibilityFilter
 from matching.problem import Problem, Sharing
@@ -57,7 +56,7 @@ class Choice:
 
 def rank_couriers(
     state: MarketState,
-    job: job_pb.Job,
+    job: pb.Job,
     position_delta: PositionDelta,
     quarantine: QuarantinedItems,
     busy_ids: Collection[str],
@@ -77,14 +76,14 @@ def rank_couriers(
     return _build_choice(problem, numbers, failed_filters, len(quarantine.stale))
 
 
-def can_check_ahead(state: MarketState, job: job_pb.Job, courier_id: str) -> bool:
+def can_check_ahead(state: MarketState, job: pb.Job, courier_id: str) -> bool:
     """Return whether ``evaluate_courier`` can be used. If not, the vehicle is only checked when the job starts."""
     return courier_id in state.couriers and not is_immediate(state, job)
 
 
 def evaluate_courier(
     state: MarketState,
-    job: job_pb.Job,
+    job: pb.Job,
     courier_id: str,
     position_delta: PositionDelta,
     now_us: int,
@@ -137,7 +136,7 @@ def _build_choice(problem: Problem, numbers: Ints, failed_filters: Ints, stale_c
     return Choice(candidates, numbers, count_removed_by_filter(removed, stale_count))
 
 
-def _find_failed_filters(state: MarketState, job: job_pb.Job, numbers: Ints, busy_ids: Collection[str]) -> Ints:
+def _find_failed_filters(state: MarketState, job: pb.Job, numbers: Ints, busy_ids: Collection[str]) -> Ints:
     """Return the number of the eligibility filter that each courier fails, or 0 if none, shape (n,)."""
     index = state.courier_index
     shift_end_us = state.columns.shift_end_us
@@ -164,7 +163,7 @@ def _find_failed_filters(state: MarketState, job: job_pb.Job, numbers: Ints, bus
 
 
 def build_reservation_problem(
-    state: MarketState, job: job_pb.Job, numbers: Ints, position_delta: PositionDelta, now_us: int
+    state: MarketState, job: pb.Job, numbers: Ints, position_delta: PositionDelta, now_us: int
 ) -> Problem:
     """Build a matching problem for a single scheduled job, as if its pickup were due now.
 
@@ -193,7 +192,7 @@ def build_reservation_problem(
     return replace(problem, couriers=couriers, sharing=Sharing(), truncated=np.zeros(0, np.int64))
 
 
-def jobs_overlap(state: MarketState, courier_id: str, job: job_pb.Job, other: job_pb.Job) -> bool:
+def jobs_overlap(state: MarketState, courier_id: str, job: pb.Job, other: pb.Job) -> bool:
     """Return whether two scheduled jobs are too close together for a courier to do both on time."""
     travel = get_travel_model(state, courier_id)
     pace = get_pace(state, courier_id, due_pickup_us(job))
@@ -207,7 +206,7 @@ def jobs_overlap(state: MarketState, courier_id: str, job: job_pb.Job, other: jo
     return end_us + leg_us + slack_us > second_trip.times[FIRST].reached_us
 
 
-def _build_courier_trip(state: MarketState, job: job_pb.Job, courier_id: str) -> Trip:
+def _build_courier_trip(state: MarketState, job: pb.Job, courier_id: str) -> Trip:
     """Return a job's trip at one courier's travel times, starting when the job is ready and due."""
     trip = build_trip(job, state.job_rules)
     legs_us = courier_legs_us(state, job, courier_id, due_pickup_us(job))
@@ -215,7 +214,7 @@ def _build_courier_trip(state: MarketState, job: job_pb.Job, courier_id: str) ->
 
 
 def fill_reservation_offer(
-    offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, choice: Choice | None, now_us: int
+    offer: pb.Offer, state: MarketState, job: pb.Job, choice: Choice | None, now_us: int
 ) -> None:
     """Fill in an offer to the best courier in ``choice``. If that is None, ``offer.courier_id`` must already be set."""
     scheduling = get_scheduling_policy(state, job)
@@ -236,7 +235,7 @@ def fill_reservation_offer(
         offer.plan.append(to_plan_stop(stop, times.begun_us))
 
 
-def _fill_reason(reason: offer_pb.OfferReason, state: MarketState, choice: Choice) -> None:
+def _fill_reason(reason: pb.OfferReason, state: MarketState, choice: Choice) -> None:
     candidates = choice.candidates
     add_terms(reason, candidates, 0)
     reason.cost = int(candidates.cost[0])

@@ -67,12 +67,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.quarantine import QuarantinedItems
 from dispatcher.market.state.rules import Context
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.operations_service_pb2 import InterveneRequest
-from gig.v1.series_pb2 import SeriesPin
+from gig.v1 import pb
 from matching.filters.registry import EligibilityFilter
 from matching.solve.candidates import find_eligible_pairs
 
@@ -101,7 +96,7 @@ class ReservationStep:
     """A scheduled job's next workflow step. It uses the same positions and quarantine as a matching round."""
 
     state: MarketState
-    job: job_pb.Job
+    job: pb.Job
     position_delta: PositionDelta
     quarantine: QuarantinedItems
     now_us: int
@@ -115,22 +110,22 @@ class ReservationStep:
 
         scheduling = self.state.policy.matching.scheduling
         match job.reservation.state:
-            case job_pb.RESERVATION_STATE_OFFERED:
+            case pb.RESERVATION_STATE_OFFERED:
                 time_out(self.state.offers.for_reservations[job.reservation.offer_id], self.drafts)
             case _ if is_pinned_to_employee(self.state, job) and job.reservation.state != CONFIRMED:
                 confirm_for_employee(job.job_id, job.reservation.courier_id, self.drafts)
             case _ if is_pinned_to_employee(self.state, job):
                 self._check_employee()
-            case job_pb.RESERVATION_STATE_AGREED:
+            case pb.RESERVATION_STATE_AGREED:
                 request_confirmation(job, self._compute_deadline_us(), self.drafts)
-            case job_pb.RESERVATION_STATE_CONFIRMING:
-                end_reservation(job, events_pb.RESERVATION_END_NOT_CONFIRMED, self.drafts)
-            case job_pb.RESERVATION_STATE_CONFIRMED:
+            case pb.RESERVATION_STATE_CONFIRMING:
+                end_reservation(job, pb.RESERVATION_END_NOT_CONFIRMED, self.drafts)
+            case pb.RESERVATION_STATE_CONFIRMED:
                 self._check_freelancer()
             case _ if scheduling.HasField("offer_ahead") and self.now_us < last_offer_us(self.state.policy, job):
                 self._offer_ahead()
             case _:
-                self._postpone(events_pb.POSTPONED_BECAUSE_NO_COURIER, None)
+                self._postpone(pb.POSTPONED_BECAUSE_NO_COURIER, None)
 
     @property
     def _pickup_us(self) -> int:
@@ -166,7 +161,7 @@ class ReservationStep:
         if self.now_us + wait_us >= last_us:
             next_us = compute_next_search_us(state.policy, job, last_us)
 
-        event = self._postpone(events_pb.POSTPONED_BECAUSE_NO_COURIER, next_us)
+        event = self._postpone(pb.POSTPONED_BECAUSE_NO_COURIER, next_us)
         event.scheduling_postponed.gates.extend(to_filter_counts(choice.removed))
 
     # --- Reserved jobs
@@ -183,12 +178,12 @@ class ReservationStep:
     def _check_employee(self) -> None:
         """End the reservation if the courier is no longer allowed to work. Otherwise, recheck until the job is due."""
         if _find_ban(self.state, self.job.reservation.courier_id, max(self.now_us, self._pickup_us)):
-            end_reservation(self.job, events_pb.RESERVATION_END_MAY_NOT_WORK, self.drafts)
+            end_reservation(self.job, pb.RESERVATION_END_MAY_NOT_WORK, self.drafts)
             return
 
         due_us = self.state.queue_time_us(self.job)
         next_us = self._compute_next_check_us(due_us) if self.now_us < due_us else None
-        self._postpone(events_pb.POSTPONED_BECAUSE_PINNED, next_us)
+        self._postpone(pb.POSTPONED_BECAUSE_PINNED, next_us)
 
     def _check_freelancer(self) -> None:
         """End the reservation if the courier cannot do the job or arrive on time. Otherwise, check again later."""
@@ -199,38 +194,36 @@ class ReservationStep:
 
         leg = None if courier is None else self._find_pickup_leg(courier)
         if leg is None:
-            end_reservation(job, events_pb.RESERVATION_END_UNABLE, self.drafts)
+            end_reservation(job, pb.RESERVATION_END_UNABLE, self.drafts)
             return
 
         late_us = leg.free_us + leg.duration_us - self._pickup_us
         if late_us > slack_us and not (is_immediate(state, job) or self._fits_into_run()):
-            end_reservation(job, events_pb.RESERVATION_END_TOO_FAR, self.drafts, late_us=late_us)
+            end_reservation(job, pb.RESERVATION_END_TOO_FAR, self.drafts, late_us=late_us)
             return
 
         leave_us = self._pickup_us - max(leg.duration_us + slack_us, state.job_rules.lead_time_us)
         if self.now_us < leave_us:
-            self._postpone(
-                events_pb.POSTPONED_BECAUSE_TOO_EARLY, self._compute_next_check_us(leave_us), leg.duration_us
-            )
+            self._postpone(pb.POSTPONED_BECAUSE_TOO_EARLY, self._compute_next_check_us(leave_us), leg.duration_us)
         else:
             next_us = max(self.now_us + MIN_BUSY_WAIT_US, (self.now_us + leg.free_us) // 2)
-            self._postpone(events_pb.POSTPONED_BECAUSE_PINNED, next_us)
+            self._postpone(pb.POSTPONED_BECAUSE_PINNED, next_us)
 
     def _fits_into_run(self) -> bool:
         """Return whether the plan serves the job on time, either as a parcel or between other jobs' stops."""
         state = self.state
         job = self.job
         courier = state.couriers[job.reservation.courier_id]
-        run = state.planning.runs.get(state.courier_index[courier.courier_id], events_pb.PlannedRun())
+        run = state.planning.runs.get(state.courier_index[courier.courier_id], pb.PlannedRun())
         is_shared = job.goods == PARCEL or (bool(courier.job_ids) and state.policy.matching.sharing.under_way)
         return is_shared and job.job_id in run.job_ids and job.job_id not in run.late_job_ids
 
-    def _find_pickup_leg(self, courier: courier_pb.Courier) -> _PickupLeg | None:
+    def _find_pickup_leg(self, courier: pb.Courier) -> _PickupLeg | None:
         """Return the courier's leg to the pickup, or None if they cannot do the job."""
         state = self.state
         job = self.job
         number = state.courier_index[courier.courier_id]
-        if courier.state == courier_pb.COURIER_STATE_OFFLINE or courier.closing:
+        if courier.state == pb.COURIER_STATE_OFFLINE or courier.closing:
             return None
         if state.columns.shift_end_us[number] < self._pickup_us:
             return None
@@ -251,10 +244,10 @@ class ReservationStep:
         return min(self.now_us + max((start_us - self.now_us) // 2, MIN_WAIT_US), start_us)
 
     def _postpone(
-        self, because: events_pb.PostponedBecause.ValueType, next_us: int | None, wait_us: int | None = None
-    ) -> events_pb.Event:
+        self, because: pb.PostponedBecause.ValueType, next_us: int | None, wait_us: int | None = None
+    ) -> pb.Event:
         return self.drafts.add(
-            scheduling_postponed=events_pb.SchedulingPostponed(
+            scheduling_postponed=pb.SchedulingPostponed(
                 job_id=self.job.job_id,
                 because=because,
                 next_time=None if next_us is None else timestamp(next_us),
@@ -272,8 +265,8 @@ _REFUSALS = {
 
 def take_reservation(
     state: MarketState,
-    job: job_pb.Job,
-    kind: transparency_pb.InterventionKind.ValueType,
+    job: pb.Job,
+    kind: pb.InterventionKind.ValueType,
     request: OperatorRequest,
     drafts: Drafts,
 ) -> None:
@@ -281,10 +274,10 @@ def take_reservation(
     record_intervention(
         drafts, kind, request, job_ids=[job.job_id], client_id=job.client_id, courier_id=job.reservation.courier_id
     )
-    end_reservation_or_offer(state, job, events_pb.RESERVATION_END_UNASSIGNED, BY_OPERATOR, drafts)
+    end_reservation_or_offer(state, job, pb.RESERVATION_END_UNASSIGNED, BY_OPERATOR, drafts)
 
 
-def pin_to_courier(state: MarketState, job: job_pb.Job, request: InterveneRequest, context: Context) -> None:
+def pin_to_courier(state: MarketState, job: pb.Job, request: pb.InterveneRequest, context: Context) -> None:
     """Pin a scheduled job to a courier, regardless of their other jobs.
 
     Any existing reservation or open reservation offer for the job is cancelled.
@@ -299,13 +292,13 @@ def pin_to_courier(state: MarketState, job: job_pb.Job, request: InterveneReques
 
     is_taken = former_id not in ("", assignment.courier_id)
     if is_taken:
-        take_reservation(state, job, transparency_pb.INTERVENTION_KIND_REASSIGN_JOB, request, context)
+        take_reservation(state, job, pb.INTERVENTION_KIND_REASSIGN_JOB, request, context)
 
-    has_agreed = assignment.mode == transparency_pb.ASSIGNMENT_MODE_AGREED
+    has_agreed = assignment.mode == pb.ASSIGNMENT_MODE_AGREED
     # Draft a separate record, so that neither courier learns the other's ID.
     decision_id = record_intervention(
         context,
-        transparency_pb.INTERVENTION_KIND_ASSIGN_JOB,
+        pb.INTERVENTION_KIND_ASSIGN_JOB,
         request,
         job_ids=[job.job_id],
         client_id="" if is_taken else job.client_id,
@@ -314,20 +307,20 @@ def pin_to_courier(state: MarketState, job: job_pb.Job, request: InterveneReques
         evidence=assignment.evidence if has_agreed else "",
     )
     if former_id == assignment.courier_id:
-        end_reservation_or_offer(state, job, events_pb.RESERVATION_END_UNASSIGNED, BY_OPERATOR, context)
+        end_reservation_or_offer(state, job, pb.RESERVATION_END_UNASSIGNED, BY_OPERATOR, context)
 
-    pin = SeriesPin(courier_id=assignment.courier_id, intervention_decision_id=decision_id, agreed=has_agreed)
+    pin = pb.SeriesPin(courier_id=assignment.courier_id, intervention_decision_id=decision_id, agreed=has_agreed)
     _draft_pin(state, job, pin, choice, context)
 
 
-def pin_series_job(state: MarketState, job: job_pb.Job, pin: SeriesPin, drafts: Drafts) -> None:
+def pin_series_job(state: MarketState, job: pb.Job, pin: pb.SeriesPin, drafts: Drafts) -> None:
     """Pin a new job to its series' courier. If they cannot do it, the job stays open to others."""
     with suppress(DispatchError):
         choice = _validate_choice(state, job, pin.courier_id, None, drafts.now_us)
         _draft_pin(state, job, pin, choice, drafts)
 
 
-def _draft_pin(state: MarketState, job: job_pb.Job, pin: SeriesPin, choice: Choice | None, drafts: Drafts) -> None:
+def _draft_pin(state: MarketState, job: pb.Job, pin: pb.SeriesPin, choice: Choice | None, drafts: Drafts) -> None:
     """Draft a reservation offer, and accept it if the courier has already agreed or is paid by the hour."""
     now_us = drafts.now_us
     event = drafts.add()
@@ -374,7 +367,7 @@ def check_courier(state: MarketState, courier_id: str, at_us: int) -> None:
 
 
 def _validate_choice(
-    state: MarketState, job: job_pb.Job, courier_id: str, position: PositionUpdate | None, now_us: int
+    state: MarketState, job: pb.Job, courier_id: str, position: PositionUpdate | None, now_us: int
 ) -> Choice | None:
     """Return the courier as a candidate, or None if that cannot be checked yet. Raise DispatchError if ineligible."""
     check_courier(state, courier_id, due_pickup_us(job))

@@ -7,11 +7,9 @@ from dispatcher.core.times import timestamp_us
 from dispatcher.ledger.journal import EXPENSE
 from dispatcher.market.shared.review_procedure import count_needed_opinions
 from dispatcher.market.state.market import MarketState
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 
-Event = events_pb.Event
+Event = pb.Event
 
 
 def review_opened(state: MarketState, event: Event) -> None:
@@ -20,11 +18,11 @@ def review_opened(state: MarketState, event: Event) -> None:
     if event.review_opened.party_ids:
         state.reviews.parties[review.review_id] = tuple(event.review_opened.party_ids)
 
-    if review.kind != transparency_pb.REVIEW_KIND_PROGRESS or not review.held_pay:
+    if review.kind != pb.REVIEW_KIND_PROGRESS or not review.held_pay:
         return
 
     job = state.jobs.get(review.job_id)
-    if job is not None and job.state == job_pb.JOB_STATE_FAILED and not job.money.held_minor_units:
+    if job is not None and job.state == pb.JOB_STATE_FAILED and not job.money.held_minor_units:
         # In older logs, held pay appears only in the review. Count it as earned, or a floor would pay it again.
         job.money.held_minor_units = sum(line.minor_units for line in review.held_pay)
         clock = state.clocks[review.subject_id]

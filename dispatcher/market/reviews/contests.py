@@ -16,11 +16,7 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.state.standing import level_to_proto
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.oversight_service_pb2 import OpenReviewRequest
+from gig.v1 import pb
 
 # The maximum number of open contests per person. Reviews are decided oldest first, so more would delay everyone.
 MAX_OPEN_CONTESTS = 100
@@ -38,7 +34,7 @@ def contest(state: MarketState, request: commands.ContestDecision, context: Cont
         raise NotYours("NOT_YOUR_DECISION", "this decision is about another person", decision_id=decision_id)
 
     request = replace(request, person_id=decision.person_id)
-    if decision.kind == transparency_pb.DECISION_KIND_CONTEST:
+    if decision.kind == pb.DECISION_KIND_CONTEST:
         raise WrongState("ANSWERED", "this decision is the outcome of a contest and is final")
     if not decision.HasField("contest_by_time") or context.now_us > timestamp_us(decision.contest_by_time):
         raise WrongState("CONTEST_CLOSED", "the period for contesting this decision is over", decision_id=decision_id)
@@ -48,7 +44,7 @@ def contest(state: MarketState, request: commands.ContestDecision, context: Cont
         return _add_statement(flag_review, request, context)
 
     reviews = [review for review in state.reviews.open.values() if review.decision_id == decision_id]
-    standing_review = next((review for review in reviews if review.kind == transparency_pb.REVIEW_KIND_STANDING), None)
+    standing_review = next((review for review in reviews if review.kind == pb.REVIEW_KIND_STANDING), None)
     if standing_review is not None and standing_review.subject_id == request.person_id:
         return _add_statement(standing_review, request, context)
 
@@ -56,8 +52,8 @@ def contest(state: MarketState, request: commands.ContestDecision, context: Cont
         raise WrongState("CONTESTED", "this decision has already been contested", decision_id=decision_id)
     _check_contests(state, request.person_id)
 
-    review = transparency_pb.Review(
-        kind=transparency_pb.REVIEW_KIND_CONTEST,
+    review = pb.Review(
+        kind=pb.REVIEW_KIND_CONTEST,
         subject_id=request.person_id,
         decision_id=decision_id,
         decision_kind=decision.kind,
@@ -81,33 +77,31 @@ def contest(state: MarketState, request: commands.ContestDecision, context: Cont
 def _check_contests(state: MarketState, person_id: str) -> None:
     """Raise WrongState if a person has too many open contests."""
     own_reviews = (review for review in state.reviews.open.values() if review.subject_id == person_id)
-    if sum(review.kind == transparency_pb.REVIEW_KIND_CONTEST for review in own_reviews) >= MAX_OPEN_CONTESTS:
+    if sum(review.kind == pb.REVIEW_KIND_CONTEST for review in own_reviews) >= MAX_OPEN_CONTESTS:
         text = f"{MAX_OPEN_CONTESTS} of your contests are still open: try again once one has been decided"
         raise WrongState("TOO_MANY_CONTESTS", text, person_id=person_id)
 
 
-def _find_open_flag_review(state: MarketState, request: commands.ContestDecision) -> transparency_pb.Review | None:
+def _find_open_flag_review(state: MarketState, request: commands.ContestDecision) -> pb.Review | None:
     """Return the person's open flag review if the contested decision is a flag, otherwise None."""
-    if request.decision.kind != transparency_pb.DECISION_KIND_FLAG:
+    if request.decision.kind != pb.DECISION_KIND_FLAG:
         return None
     return find_flag_review(state, request.person_id, request.decision)
 
 
-def _add_statement(review: transparency_pb.Review, request: commands.ContestDecision, drafts: Drafts) -> str:
+def _add_statement(review: pb.Review, request: commands.ContestDecision, drafts: Drafts) -> str:
     """Add the person's statement to an open review. Raise InvalidField if the review would become too long."""
     if not fits_statement(review, request.statement):
         text = f"is too long: a review's statements must not exceed {MAX_STATEMENT_CHARS} characters in total"
         raise InvalidField("statement", text, "STATEMENTS_TOO_LONG")
 
-    body = events_pb.ReviewStatementAdded(
-        review_id=review.review_id, person_id=request.person_id, statement=request.statement
-    )
+    body = pb.ReviewStatementAdded(review_id=review.review_id, person_id=request.person_id, statement=request.statement)
     drafts.add(review_statement_added=body)
     return str(review.review_id)
 
 
-@decides(OpenReviewRequest)
-def open_by_operator(state: MarketState, request: OpenReviewRequest, context: Context) -> str:
+@decides(pb.OpenReviewRequest)
+def open_by_operator(state: MarketState, request: pb.OpenReviewRequest, context: Context) -> str:
     """Open an account review at an operator's request. Nothing else changes for the person until it is decided.
 
     If the person has been erased since being restricted, the restriction is reviewed under their pseudonym.
@@ -115,13 +109,13 @@ def open_by_operator(state: MarketState, request: OpenReviewRequest, context: Co
     account = state.standing.account(request.subject_id)
     subject_id = state.standing.find_holder(request.subject_id) if account.is_restricted else request.subject_id
     reviews = (review for review in state.reviews.open.values() if review.subject_id == subject_id)
-    if any(review.kind == transparency_pb.REVIEW_KIND_STANDING for review in reviews):
+    if any(review.kind == pb.REVIEW_KIND_STANDING for review in reviews):
         raise WrongState("UNDER_REVIEW", "a review of this account is already open", person_id=subject_id)
 
-    change = rating_pb.StandingChange(
+    change = pb.StandingChange(
         person_id=subject_id,
         before=level_to_proto(account.level),
-        after=policy_pb.STANDING_LEVEL_UNDER_REVIEW,
+        after=pb.STANDING_LEVEL_UNDER_REVIEW,
         reason=request.statement,
         policy_version=state.policy.version,
     )
@@ -136,11 +130,11 @@ def open_by_operator(state: MarketState, request: OpenReviewRequest, context: Co
     else:
         decision_id = change_standing_by_human(state, change, context.now_us, context)
 
-    review = transparency_pb.Review(
-        kind=transparency_pb.REVIEW_KIND_STANDING,
+    review = pb.Review(
+        kind=pb.REVIEW_KIND_STANDING,
         subject_id=subject_id,
         decision_id=decision_id,
-        decision_kind=transparency_pb.DECISION_KIND_STANDING,
+        decision_kind=pb.DECISION_KIND_STANDING,
         statement=request.statement,
     )
     set_deciders(review, decider_ids)

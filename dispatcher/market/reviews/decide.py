@@ -25,27 +25,22 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.state.standing import level_to_proto
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
+from gig.v1 import pb
 
-UPHELD = transparency_pb.REVIEW_OUTCOME_UPHELD
-OVERTURNED = transparency_pb.REVIEW_OUTCOME_OVERTURNED
-GOOD = policy_pb.STANDING_LEVEL_GOOD
-UNSPECIFIED = policy_pb.STANDING_LEVEL_UNSPECIFIED
+UPHELD = pb.REVIEW_OUTCOME_UPHELD
+OVERTURNED = pb.REVIEW_OUTCOME_OVERTURNED
+GOOD = pb.STANDING_LEVEL_GOOD
+UNSPECIFIED = pb.STANDING_LEVEL_UNSPECIFIED
 # Levels that a reviewer can set after upholding a concern about an account.
 SANCTIONS = (
-    policy_pb.STANDING_LEVEL_WATCH,
-    policy_pb.STANDING_LEVEL_RESTRICTED,
-    policy_pb.STANDING_LEVEL_ENDED,
+    pb.STANDING_LEVEL_WATCH,
+    pb.STANDING_LEVEL_RESTRICTED,
+    pb.STANDING_LEVEL_ENDED,
 )
 
 
-@decides(ClaimReviewRequest)
-def claim(state: MarketState, request: ClaimReviewRequest, context: Context) -> str:
+@decides(pb.ClaimReviewRequest)
+def claim(state: MarketState, request: pb.ClaimReviewRequest, context: Context) -> str:
     """Claim the given review, or the most urgent one that the reviewer may decide."""
     now_us = context.now_us
     for other in state.reviews.open.values():
@@ -71,7 +66,7 @@ def claim(state: MarketState, request: ClaimReviewRequest, context: Context) -> 
             raise NotFound("review", "", "no review is available")
 
     context.add(
-        review_claimed=events_pb.ReviewClaimed(
+        review_claimed=pb.ReviewClaimed(
             review_id=review.review_id,
             reviewer_id=request.reviewer_id,
             expire_time=timestamp(now_us + duration_us(state.policy.reviews.claim_limit)),
@@ -80,8 +75,8 @@ def claim(state: MarketState, request: ClaimReviewRequest, context: Context) -> 
     return str(review.review_id)
 
 
-@decides(DecideReviewRequest)
-def decide(state: MarketState, request: DecideReviewRequest, context: Context) -> str:
+@decides(pb.DecideReviewRequest)
+def decide(state: MarketState, request: pb.DecideReviewRequest, context: Context) -> str:
     """Record an opinion and pay the reviewer. With enough opinions, close the review and apply its outcome."""
     now_us = context.now_us
     review = _find_open_review(state, request.review_id)
@@ -96,7 +91,7 @@ def decide(state: MarketState, request: DecideReviewRequest, context: Context) -
         raise refusal
     _check_fields(state, review, request)
 
-    opinion = transparency_pb.ReviewOpinion(
+    opinion = pb.ReviewOpinion(
         reviewer_id=request.reviewer_id,
         outcome=request.outcome,
         reason=request.reason,
@@ -109,12 +104,10 @@ def decide(state: MarketState, request: DecideReviewRequest, context: Context) -
         request.reviewer_id,
         state.policy.currency_code,
         state.policy.reviews.piece_minor_units,
-        build_reason(types_pb.REASON_CODE_REVIEW_PAY, Value(name=review.review_id)),
+        build_reason(pb.REASON_CODE_REVIEW_PAY, Value(name=review.review_id)),
     )
     context.add(
-        review_opinion_given=events_pb.ReviewOpinionGiven(
-            review_id=review.review_id, opinion=opinion, postings=review_pay
-        )
+        review_opinion_given=pb.ReviewOpinionGiven(review_id=review.review_id, opinion=opinion, postings=review_pay)
     )
 
     opinions = [*review.opinions, opinion]
@@ -123,7 +116,7 @@ def decide(state: MarketState, request: DecideReviewRequest, context: Context) -
     return str(review.review_id)
 
 
-def _find_open_review(state: MarketState, review_id: str) -> transparency_pb.Review:
+def _find_open_review(state: MarketState, review_id: str) -> pb.Review:
     """Return an open review, or raise NotFound."""
     review = state.reviews.open.get(review_id)
     if review is None:
@@ -131,20 +124,20 @@ def _find_open_review(state: MarketState, review_id: str) -> transparency_pb.Rev
     return review
 
 
-def _has_claim(review: transparency_pb.Review, reviewer_id: str, now_us: int) -> bool:
+def _has_claim(review: pb.Review, reviewer_id: str, now_us: int) -> bool:
     return review.claimed_by == reviewer_id and now_us < timestamp_us(review.claim_expire_time)
 
 
 def _is_claimed_by_another(
-    review: transparency_pb.Review, request: ClaimReviewRequest | DecideReviewRequest, now_us: int
+    review: pb.Review, request: pb.ClaimReviewRequest | pb.DecideReviewRequest, now_us: int
 ) -> bool:
     return review.claimed_by not in ("", request.reviewer_id) and now_us < timestamp_us(review.claim_expire_time)
 
 
 def _find_refusal(
     state: MarketState,
-    review: transparency_pb.Review,
-    request: ClaimReviewRequest | DecideReviewRequest,
+    review: pb.Review,
+    request: pb.ClaimReviewRequest | pb.DecideReviewRequest,
     job_ids: Collection[str],
     contact_ids: Collection[str],
     context: Context,
@@ -178,7 +171,7 @@ def _find_refusal(
     return None
 
 
-def _check_fields(state: MarketState, review: transparency_pb.Review, request: DecideReviewRequest) -> None:
+def _check_fields(state: MarketState, review: pb.Review, request: pb.DecideReviewRequest) -> None:
     """Raise InvalidField if the decision's fields are not valid for this review."""
     limit = state.policy.reviews.compensation_limit_minor_units
     if not request.reason.strip():
@@ -189,7 +182,7 @@ def _check_fields(state: MarketState, review: transparency_pb.Review, request: D
         text = f"must be at most {money.format_money(limit, state.policy.currency_code)}"
         raise InvalidField("compensation_minor_units", text)
 
-    if review.kind != transparency_pb.REVIEW_KIND_STANDING:
+    if review.kind != pb.REVIEW_KIND_STANDING:
         if request.level != UNSPECIFIED:
             raise InvalidField("level", "must be empty: this review is not about an account")
     elif request.outcome == UPHELD and request.level not in SANCTIONS:
@@ -198,16 +191,16 @@ def _check_fields(state: MarketState, review: transparency_pb.Review, request: D
         raise InvalidField("level", "must be good or empty if the concern is overturned")
 
 
-def _choose_level(review: transparency_pb.Review, request: DecideReviewRequest) -> policy_pb.StandingLevel.ValueType:
-    if review.kind != transparency_pb.REVIEW_KIND_STANDING:
+def _choose_level(review: pb.Review, request: pb.DecideReviewRequest) -> pb.StandingLevel.ValueType:
+    if review.kind != pb.REVIEW_KIND_STANDING:
         return UNSPECIFIED
     return request.level if request.outcome == UPHELD else GOOD
 
 
 def _end_review(
     state: MarketState,
-    review: transparency_pb.Review,
-    opinions: list[transparency_pb.ReviewOpinion],
+    review: pb.Review,
+    opinions: list[pb.ReviewOpinion],
     past: commands.PastJob | None,
     now_us: int,
     drafts: Drafts,
@@ -233,21 +226,19 @@ def _end_review(
 
     reviewer_ids = [opinion.reviewer_id for opinion in majority]
     event = drafts.add(
-        review_decided=events_pb.ReviewDecided(
-            review=decided_review, postings=_build_compensation(state, decided_review)
-        )
+        review_decided=pb.ReviewDecided(review=decided_review, postings=_build_compensation(state, decided_review))
     )
     if holds_money(decided_review):
         fill_release(state, event, past)
-    if decided_review.kind == transparency_pb.REVIEW_KIND_CONTEST:
+    if decided_review.kind == pb.REVIEW_KIND_CONTEST:
         event.review_decided.decision_id = drafts.new_id("contest", event)
 
     _draft_consequences(state, decided_review, level, reviewer_ids, now_us, drafts)
 
 
-def _build_compensation(state: MarketState, review: transparency_pb.Review) -> types_pb.Postings | None:
+def _build_compensation(state: MarketState, review: pb.Review) -> pb.Postings | None:
     account = journal.COURIER if review.subject_id in state.courier_index else journal.CLIENT
-    why = build_reason(types_pb.REASON_CODE_REVIEW_COMPENSATION, Value(name=review.review_id))
+    why = build_reason(pb.REASON_CODE_REVIEW_COMPENSATION, Value(name=review.review_id))
     return journal.build_adjustment_postings(
         account, review.subject_id, state.policy.currency_code, review.compensation_minor_units, why
     )
@@ -255,8 +246,8 @@ def _build_compensation(state: MarketState, review: transparency_pb.Review) -> t
 
 def _draft_consequences(
     state: MarketState,
-    review: transparency_pb.Review,
-    level: policy_pb.StandingLevel.ValueType,
+    review: pb.Review,
+    level: pb.StandingLevel.ValueType,
     reviewer_ids: list[str],
     now_us: int,
     drafts: Drafts,
@@ -265,15 +256,11 @@ def _draft_consequences(
     account = state.standing.account(review.subject_id)
     is_overturned = review.outcome == OVERTURNED
     # Only the latest decision about the account can be undone.
-    if (
-        review.kind == transparency_pb.REVIEW_KIND_CONTEST
-        and review.decision_id == account.decision_id
-        and is_overturned
-    ):
+    if review.kind == pb.REVIEW_KIND_CONTEST and review.decision_id == account.decision_id and is_overturned:
         level = GOOD
 
     if level != UNSPECIFIED:
-        change = rating_pb.StandingChange(
+        change = pb.StandingChange(
             person_id=review.subject_id,
             before=level_to_proto(account.level),
             after=level,
@@ -287,13 +274,11 @@ def _draft_consequences(
         _revise_rating(state, review, reviewer_ids, now_us, drafts)
 
 
-def _revise_rating(
-    state: MarketState, review: transparency_pb.Review, reviewer_ids: list[str], now_us: int, drafts: Drafts
-) -> None:
+def _revise_rating(state: MarketState, review: pb.Review, reviewer_ids: list[str], now_us: int, drafts: Drafts) -> None:
     """Exclude a rating that currently counts, or reinstate an excluded one."""
-    counts_now = review.rating.cause == policy_pb.EXCLUSION_CAUSE_UNSPECIFIED
+    counts_now = review.rating.cause == pb.EXCLUSION_CAUSE_UNSPECIFIED
     event = drafts.add(
-        rating_revised=events_pb.RatingRevised(rating=review.rating, review_id=review.review_id, reason=review.answer)
+        rating_revised=pb.RatingRevised(rating=review.rating, review_id=review.review_id, reason=review.answer)
     )
     set_deciders(event.rating_revised, reviewer_ids)
 
@@ -308,7 +293,7 @@ def _revise_rating(
     rating.score_after = book.score_after_change(rating.rated_id, rating.counted_stars, sign, rated_at_s, now_s, rules)
 
     if counts_now:
-        rating.cause = policy_pb.EXCLUSION_CAUSE_REVIEW
+        rating.cause = pb.EXCLUSION_CAUSE_REVIEW
         rating.excluded_because = review.answer
     else:
         for name in ("cause", "excluded_because", "why"):

@@ -25,12 +25,10 @@ from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.offers import ClosedOffer
 from dispatcher.market.travel import driven_distance, etas, plans
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import pb
 
-Event = events_pb.Event
-TAKEN = courier_pb.OFFER_OUTCOME_TAKEN
+Event = pb.Event
+TAKEN = pb.OFFER_OUTCOME_TAKEN
 
 
 def round_settled(state: MarketState, event: Event) -> None:
@@ -46,7 +44,7 @@ def round_settled(state: MarketState, event: Event) -> None:
         state.planning.planned |= dict.fromkeys(proposal.job_ids, proposal.courier_number)
 
 
-def _update_runs(state: MarketState, body: events_pb.RoundSettled) -> None:
+def _update_runs(state: MarketState, body: pb.RoundSettled) -> None:
     for run in body.changed_runs:
         state.planning.runs[run.courier_number] = copy_message(run)
         if not (run.job_ids or run.late_job_ids):
@@ -96,7 +94,7 @@ def offer_answered(state: MarketState, event: Event) -> None:
     courier.offer_id = ""
     _count_in_zone_queue(state, body, offer)
 
-    if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED:
+    if body.outcome == pb.OFFER_OUTCOME_ACCEPTED:
         open_period(state, body.courier_id)
         _accept(state, courier, with_plan(offer, body.plan), event)
         if courier.kept_place.zone:
@@ -111,19 +109,19 @@ def offer_answered(state: MarketState, event: Event) -> None:
             else:
                 return_to_queue(state, job)
 
-            if body.outcome != courier_pb.OFFER_OUTCOME_WITHDRAWN:
-                unconfirmed = body.assigned and body.outcome == courier_pb.OFFER_OUTCOME_TIMED_OUT
+            if body.outcome != pb.OFFER_OUTCOME_WITHDRAWN:
+                unconfirmed = body.assigned and body.outcome == pb.OFFER_OUTCOME_TIMED_OUT
                 exclude_courier(state, offered_job.job_id, body.courier_id, unconfirmed=unconfirmed)
-            if courier.hourly_wage and body.outcome == courier_pb.OFFER_OUTCOME_DECLINED:
+            if courier.hourly_wage and body.outcome == pb.OFFER_OUTCOME_DECLINED:
                 note_setback(state, offered_job.job_id, body.courier_id, body.reason)
 
     _count_for_standing(state, body, len(offer.jobs))
     # Declining an offer does not reset the courier's idle time.
-    at_us = state.time_us if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED else None
+    at_us = state.time_us if body.outcome == pb.OFFER_OUTCOME_ACCEPTED else None
     refresh_courier(state, courier, at_us)
 
 
-def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer, event: Event) -> None:
+def _accept(state: MarketState, courier: pb.Courier, offer: pb.Offer, event: Event) -> None:
     # A round logs every courier who has moved, so the logged position was still valid when the round made its offer.
     # Other offers do not confirm the position, except in events from earlier versions, which have no ``driven`` field.
     without_round = offer.intervention_decision_id or offer.reservation_offer_id or offer.HasField("first_accept_time")
@@ -167,7 +165,7 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
 
 
 def _follow_plan(
-    state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer, accepted_ids: list[str], *, ends_leg: bool
+    state: MarketState, courier: pb.Courier, offer: pb.Offer, accepted_ids: list[str], *, ends_leg: bool
 ) -> None:
     """Replace the courier's plan with the one from an accepted offer.
 
@@ -193,22 +191,22 @@ def _follow_plan(
     update_plan_columns(state, courier)
 
 
-def _count_in_zone_queue(state: MarketState, body: events_pb.OfferAnswered, offer: offer_pb.Offer) -> None:
+def _count_in_zone_queue(state: MarketState, body: pb.OfferAnswered, offer: pb.Offer) -> None:
     """Count an unanswered offer, or a declined job from the zone, against the courier's place in the zone's queue.
 
     Withdrawn offers do not count, since the client cancelled the job or the courier went offline. Neither do offers
     whose job another courier accepted first, or assignments to hourly couriers.
     """
     zone = state.zone_queues.zone_of.get(body.courier_id)
-    if zone is None or body.assigned or body.outcome in (courier_pb.OFFER_OUTCOME_WITHDRAWN, TAKEN):
+    if zone is None or body.assigned or body.outcome in (pb.OFFER_OUTCOME_WITHDRAWN, TAKEN):
         return
 
-    silent = body.outcome == courier_pb.OFFER_OUTCOME_TIMED_OUT
-    declined = body.outcome == courier_pb.OFFER_OUTCOME_DECLINED and _starts_in(state, offer, zone)
+    silent = body.outcome == pb.OFFER_OUTCOME_TIMED_OUT
+    declined = body.outcome == pb.OFFER_OUTCOME_DECLINED and _starts_in(state, offer, zone)
     state.zone_queues.by_zone[zone].record_answer(body.courier_id, silent=silent, declined=declined)
 
 
-def _starts_in(state: MarketState, offer: offer_pb.Offer, zone: str) -> bool:
+def _starts_in(state: MarketState, offer: pb.Offer, zone: str) -> bool:
     """Return whether any job in the offer is served by the zone's queue."""
     number = state.zones.queue_numbers.get(zone)
     if number is None:
@@ -218,10 +216,10 @@ def _starts_in(state: MarketState, offer: offer_pb.Offer, zone: str) -> bool:
     return any(state.zones.find_queue_index(start.latitude, start.longitude) == number for start in starts)
 
 
-def _count_for_standing(state: MarketState, body: events_pb.OfferAnswered, jobs: int) -> None:
+def _count_for_standing(state: MarketState, body: pb.OfferAnswered, jobs: int) -> None:
     """Count the answer towards standing rules. Declines count only if the policy allows, never for hourly couriers."""
-    accepted = body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED
-    declined = body.outcome == courier_pb.OFFER_OUTCOME_DECLINED
+    accepted = body.outcome == pb.OFFER_OUTCOME_ACCEPTED
+    declined = body.outcome == pb.OFFER_OUTCOME_DECLINED
 
     counts = {}
     if accepted:

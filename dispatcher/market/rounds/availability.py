@@ -26,7 +26,7 @@ from dispatcher.pricing.tariffs import find_tariff
 from geo.positions.cells import cell_at, cell_centre, is_in_cell, radius_m
 from geo.travel.models import EARTH_RADIUS_M
 from geo.units import Bools, Floats, Ints, from_e7_array
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.loads import AMOUNTS, can_carry, has_passengers
 
 # The H3 resolution of the areas, about 36 km² each. Areas must not overlap, or combining the results for several of
@@ -51,7 +51,7 @@ class Availability:
     queued_wait_s: Callable[[int], float | None] = field(default=lambda _number: None, compare=False, repr=False)
 
 
-def check_pickup(state: MarketState, pickup: types_pb.Position, kind: types_pb.JobKind.ValueType) -> None:
+def check_pickup(state: MarketState, pickup: pb.Position, kind: pb.JobKind.ValueType) -> None:
     """Raise InvalidField unless the market serves this kind of job at the pickup location."""
     if find_tariff(kind, state.policy.fares) is None:
         raise InvalidField("kind", "this market does not serve this kind of job", "KIND_NOT_SERVED")
@@ -60,8 +60,8 @@ def check_pickup(state: MarketState, pickup: types_pb.Position, kind: types_pb.J
 
 def estimate_availability(
     state: MarketState,
-    pickup: types_pb.Position,
-    kind: types_pb.JobKind.ValueType,
+    pickup: pb.Position,
+    kind: pb.JobKind.ValueType,
     positions: PositionDelta,
     now_us: int,
     quarantined: QuarantinedItems = NO_QUARANTINE,
@@ -70,7 +70,7 @@ def estimate_availability(
     state = without_offers(state)
     area = _Area(state, pickup, now_us)
     columns = state.columns
-    is_ride = kind == types_pb.JOB_KIND_RIDE
+    is_ride = kind == pb.JOB_KIND_RIDE
     has_capacity = can_carry(columns.capacity, to_amounts(ONE_PERSON if is_ride else ONE_PARCEL))
 
     latitudes, longitudes = columns.positions_with(disclose_to_anyone(state, positions))
@@ -116,7 +116,7 @@ class _Area:
         reach_s: The median travel time in seconds from the cell's centre to the edge of a disc of the same area.
     """
 
-    def __init__(self, state: MarketState, pickup: types_pb.Position, now_us: int) -> None:
+    def __init__(self, state: MarketState, pickup: pb.Position, now_us: int) -> None:
         self._state = state
         self._cell = cell_at(pickup.latitude, pickup.longitude, RESOLUTION)
         latitude, longitude = cell_centre(self._cell)

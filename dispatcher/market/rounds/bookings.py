@@ -17,9 +17,7 @@ from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.quarantine import QuarantinedItems
 from dispatcher.market.state.rounds import QueuedJob
 from geo.units import Bools, Ints
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.problem import MISSING, Bookings
 from matching.solve.assignment import BookedPlan
 
@@ -53,7 +51,7 @@ def list_bookings(state: MarketState, now_us: int, left_out: Collection[str]) ->
     }
 
 
-def belongs_to_plan(state: MarketState, job: job_pb.Job, row: QueuedJob, now_us: int) -> bool:
+def belongs_to_plan(state: MarketState, job: pb.Job, row: QueuedJob, now_us: int) -> bool:
     """Return whether the booking plan, rather than the urgent solver, assigns a queued or scheduled job."""
     if job.state == lifecycle.SCHEDULED and not state.may_queue(job):
         return job.reservation.state == CONFIRMED
@@ -61,7 +59,7 @@ def belongs_to_plan(state: MarketState, job: job_pb.Job, row: QueuedJob, now_us:
         return not job.reservation.offer_id
 
     # Jobs in a queue zone are allocated by its queue, and meals need the route search.
-    is_plannable = job.kind == types_pb.JOB_KIND_RIDE or job.goods == types_pb.GOODS_EXPRESS
+    is_plannable = job.kind == pb.JOB_KIND_RIDE or job.goods == pb.GOODS_EXPRESS
     is_free = row.queue_zone == MISSING and not job.reservation.offer_id
     urgent_from_us = max(row.ready_us, timestamp_us(job.stops[FIRST].before))
     return is_plannable and job.is_booking and is_free and now_us < urgent_from_us
@@ -134,7 +132,7 @@ def list_node_stops(state: MarketState, job_ids: Iterable[str], courier_ids: Ite
     return stops + [(stop.job_id, stop.stop_id) for name in courier_ids for stop in state.couriers[name].plan]
 
 
-def list_nodes(run: events_pb.PlannedRun, node_by_stop: Mapping[tuple[str, int], int]) -> list[int]:
+def list_nodes(run: pb.PlannedRun, node_by_stop: Mapping[tuple[str, int], int]) -> list[int]:
     """Return the nodes of a logged run, skipping any stops that are not in the problem."""
     return [node_by_stop[stop] for stop in _list_stops(run, node_by_stop)]
 
@@ -159,19 +157,19 @@ def find_late_jobs(state: MarketState) -> dict[str, int]:
     }
 
 
-def _iter_kept_runs(state: MarketState) -> Iterator[events_pb.PlannedRun]:
+def _iter_kept_runs(state: MarketState) -> Iterator[pb.PlannedRun]:
     """Yield the runs of couriers who have an open offer."""
     for number, run in state.planning.runs.items():
         if number != NOBODY and state.couriers[state.columns.ids[number]].offer_id:
             yield run
 
 
-def _list_stops(run: events_pb.PlannedRun, known_stops: Collection[tuple[str, int]]) -> list[tuple[str, int]]:
+def _list_stops(run: pb.PlannedRun, known_stops: Collection[tuple[str, int]]) -> list[tuple[str, int]]:
     """Return a logged run's remaining stops as (job ID, stop ID) pairs."""
     return [stop for stop in zip(run.job_ids, run.stop_ids, strict=True) if stop in known_stops]
 
 
-def record_plan(event: events_pb.RoundSettled, state: MarketState, round_: Round, plan: BookedPlan | None) -> None:
+def record_plan(event: pb.RoundSettled, state: MarketState, round_: Round, plan: BookedPlan | None) -> None:
     """Add a round's plan changes to its RoundSettled event."""
     event.changed_runs.extend(list_changed_runs(state, round_.booked, plan))
     if round_.booked is None or plan is None:
@@ -192,38 +190,35 @@ def has_plan_changed(state: MarketState, round_: Round, plan: BookedPlan | None)
     return has_searched or bool(list_changed_runs(state, round_.booked, plan))
 
 
-def list_changed_runs(
-    state: MarketState, work: BookedWork | None, plan: BookedPlan | None
-) -> list[events_pb.PlannedRun]:
+def list_changed_runs(state: MarketState, work: BookedWork | None, plan: BookedPlan | None) -> list[pb.PlannedRun]:
     """Return the runs in a new plan that differ from the logged ones. An empty run clears that courier's run."""
     runs = {} if work is None or plan is None else _to_planned_runs(work, plan)
     known_stops = set(work.stops if work else ())
     kept_numbers = {run.courier_number for run in _iter_kept_runs(state)} - set(work.numbers.tolist() if work else ())
 
     changed = [
-        events_pb.PlannedRun(courier_number=number)
-        for number in state.planning.runs.keys() - runs.keys() - kept_numbers
+        pb.PlannedRun(courier_number=number) for number in state.planning.runs.keys() - runs.keys() - kept_numbers
     ]
     for number, run in runs.items():
-        logged = state.planning.runs.get(number, events_pb.PlannedRun())
+        logged = state.planning.runs.get(number, pb.PlannedRun())
         if _list_stops(run, known_stops) != _list_stops(logged, known_stops) or run.late_job_ids != logged.late_job_ids:
             changed.append(run)
 
     return sorted(changed, key=lambda run: run.courier_number)
 
 
-def _to_planned_runs(work: BookedWork, plan: BookedPlan) -> dict[int, events_pb.PlannedRun]:
+def _to_planned_runs(work: BookedWork, plan: BookedPlan) -> dict[int, pb.PlannedRun]:
     """Return a plan's runs, keyed by courier number."""
     late_ids = {work.job_ids[job] for job in np.flatnonzero(plan.is_late).tolist()}
     runs = {}
     for courier, nodes in plan.runs.items():
         number = work.numbers.item(courier)
         job_ids, stop_ids = zip(*(work.stops[node] for node in nodes), strict=True)
-        runs[number] = events_pb.PlannedRun(
+        runs[number] = pb.PlannedRun(
             courier_number=number, job_ids=job_ids, stop_ids=stop_ids, late_job_ids=sorted(late_ids & set(job_ids))
         )
         late_ids -= set(job_ids)
 
     if late_ids:
-        runs[NOBODY] = events_pb.PlannedRun(late_job_ids=sorted(late_ids))
+        runs[NOBODY] = pb.PlannedRun(late_job_ids=sorted(late_ids))
     return runs

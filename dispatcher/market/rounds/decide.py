@@ -43,8 +43,7 @@ from dispatcher.market.state.quarantine import NO_QUARANTINE, QuarantinedItems
 from dispatcher.market.state.rounds import QueuedJob
 from geo.travel.roads.model import RouteQuery
 from geo.units import Ints, encode_deltas
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import pb
 from matching.edges.costs import LOW_PRIORITY_SHARE, MAX_NEGATIVE_AGE_S
 from matching.problem import MISSING, Problem, Solver
 from matching.solve.assignment import Assignment
@@ -209,7 +208,7 @@ def settle_round(
             continue
 
         if proposes and _is_hourly(state, round_, assignment, edge):
-            offer = offer_pb.Offer()
+            offer = pb.Offer()
             fill_offer(offer, state, round_, assignment, edge, round_sequence=event.sequence, now_us=now_us)
             event.round_settled.proposals.append(to_proposal(offer, state))
             continue
@@ -238,7 +237,7 @@ def _begin_pinned_jobs(
     """Draft an offer for an edge's pinned jobs and accept it immediately, since the courier has already agreed."""
     job_ids = [round_.job_ids[job] for job in assignment.candidates.members(edge)]
     for job_id in job_ids:
-        drafts.add(job_queued=events_pb.JobQueued(job_id=job_id))
+        drafts.add(job_queued=pb.JobQueued(job_id=job_id))
 
     event = drafts.add()
     offer = event.offer_made.offer
@@ -347,7 +346,7 @@ def get_chosen_couriers(round_: Round, assignment: Assignment) -> tuple[list[int
 
 def _build_round_event(
     state: MarketState, round_: Round, assignment: Assignment, stale_pairs: int, unfilled: int
-) -> events_pb.RoundSettled:
+) -> pb.RoundSettled:
     """Build the RoundSettled event, which records enough to reproduce the round's decision."""
     columns = state.columns
     positions = round_.positions
@@ -366,7 +365,7 @@ def _build_round_event(
             count_removed_by_filter(removed.sum(axis=0), len(removed) * len(stale_numbers))
         )
 
-    event = events_pb.RoundSettled(
+    event = pb.RoundSettled(
         state_sequence=round_.state_sequence,
         as_of=timestamp(round_.as_of_us),
         moved_number_deltas=encode_deltas(positions.numbers),
@@ -378,7 +377,7 @@ def _build_round_event(
         eligible_digest=assignment.digest,
         assigned_numbers=assigned_numbers,
         costs=assignment.cost.tolist(),
-        status=events_pb.ROUND_STATUS_FALLBACK if assignment.fell_back else events_pb.ROUND_STATUS_SOLVED,
+        status=pb.ROUND_STATUS_FALLBACK if assignment.fell_back else pb.ROUND_STATUS_SOLVED,
         matcher=assignment.matcher,
         overtaken=stale_pairs,
         policy_version=state.policy.version,

@@ -7,8 +7,7 @@ from collections.abc import Iterable, Iterator
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.times import SECOND, duration_us, set_duration, set_time, timestamp_us
 from dispatcher.market.state.market import MarketState
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import pb
 
 # The default time limit for confirming an assignment.
 CONFIRM_US = 300 * SECOND
@@ -16,7 +15,7 @@ CONFIRM_US = 300 * SECOND
 MIN_ATTEMPTS = 3
 
 
-def mark_if_assigned(offer: offer_pb.Offer, state: MarketState) -> None:
+def mark_if_assigned(offer: pb.Offer, state: MarketState) -> None:
     """Turn an offer to an hourly courier into an assignment, which allows more time to answer."""
     if not state.couriers[offer.courier_id].hourly_wage:
         return
@@ -35,15 +34,15 @@ def check_reason(courier_wage: int, field: str, reason: str) -> None:
         raise InvalidField(field, "is required to hand back a job: explain why you cannot do it")
 
 
-def to_proposal(offer: offer_pb.Offer, state: MarketState) -> events_pb.Proposal:
+def to_proposal(offer: pb.Offer, state: MarketState) -> pb.Proposal:
     """Convert an offer into a proposal, which an operator must confirm."""
     last_stops = {stop.job_id: index for index, stop in enumerate(offer.plan)}
     job_ids = sorted((job.job_id for job in offer.jobs), key=last_stops.__getitem__)
     number = state.courier_index[offer.courier_id]
-    return events_pb.Proposal(job_ids=job_ids, courier_number=number, jobs_sequence=_get_last_sequence(state, job_ids))
+    return pb.Proposal(job_ids=job_ids, courier_number=number, jobs_sequence=_get_last_sequence(state, job_ids))
 
 
-def iter_open_proposals(state: MarketState) -> Iterator[events_pb.Proposal]:
+def iter_open_proposals(state: MarketState) -> Iterator[pb.Proposal]:
     """Yield the last round's proposals whose jobs are unchanged and still waiting, and whose courier is available."""
     columns = state.columns
     for proposal in state.planning.proposals:

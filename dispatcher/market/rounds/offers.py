@@ -33,12 +33,7 @@ from dispatcher.market.travel.speeds import get_road_profile
 from dispatcher.pricing.prices import sum_surge
 from dispatcher.pricing.tariffs import saturate
 from geo.travel.roads.model import RouteQuery
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.transparency_service_pb2 import InterventionKind
+from gig.v1 import pb
 from matching.edges.costs import TERMS
 from matching.edges.graph import Candidates
 from matching.problem import MISSING
@@ -53,7 +48,7 @@ MAX_ALTERNATIVES = 3
 
 
 def fill_offer(
-    offer: offer_pb.Offer,
+    offer: pb.Offer,
     state: MarketState,
     round_: Round,
     assignment: Assignment,
@@ -100,7 +95,7 @@ def fill_offer(
     _fill_reason(offer.reason, round_, assignment, edge)
 
 
-def fill_tour(offer: offer_pb.Offer, state: MarketState) -> None:
+def fill_tour(offer: pb.Offer, state: MarketState) -> None:
     """Set the total distance between an offer's new stops, if it bundles several parcels and nothing else."""
     job_ids = {job.job_id for job in offer.jobs}
     if len(job_ids) > 1 and not count_urgent_jobs(state, job_ids):
@@ -125,7 +120,7 @@ def build_pickup_query(state: MarketState, round_: Round, assignment: Assignment
 
 
 def fill_alternatives(
-    reason: offer_pb.OfferReason,
+    reason: pb.OfferReason,
     state: MarketState,
     round_: Round,
     assignment: Assignment,
@@ -150,7 +145,7 @@ def fill_alternatives(
         add_terms(alternative, candidates, edge)
 
 
-def fill_jobs_and_pay(offer: offer_pb.Offer, state: MarketState, jobs: list[job_pb.Job], now_us: int) -> None:
+def fill_jobs_and_pay(offer: pb.Offer, state: MarketState, jobs: list[pb.Job], now_us: int) -> None:
     """Populate the fields that are the same for every courier: the jobs, their pay and the response deadline."""
     pay = offer.pay
     for job in jobs:
@@ -166,14 +161,14 @@ def fill_jobs_and_pay(offer: offer_pb.Offer, state: MarketState, jobs: list[job_
     set_time(offer.expire_time, now_us + duration_us(offer.time_to_answer))
 
 
-def fill_reserved_pickup(offer: offer_pb.Offer, state: MarketState, number: int) -> None:
+def fill_reserved_pickup(offer: pb.Offer, state: MarketState, number: int) -> None:
     """Set the pickup time of the courier's next reserved job, if any. ``number`` is the courier's index."""
     reserved_us = state.columns.reserved_us.item(number)
     if reserved_us:
         set_time(offer.reserved_pickup_time, reserved_us)
 
 
-def _fill_offered_job(offered_job: offer_pb.OfferedJob, state: MarketState, job: job_pb.Job) -> None:
+def _fill_offered_job(offered_job: pb.OfferedJob, state: MarketState, job: pb.Job) -> None:
     offered_job.job_id = job.job_id
     offered_job.kind = job.kind
     offered_job.price_decision_id = job.price_decision_id
@@ -212,7 +207,7 @@ def _fill_offered_job(offered_job: offer_pb.OfferedJob, state: MarketState, job:
         offered_job.promise_time.CopyFrom(job.promise_time)
 
 
-def _fill_plan(offer: offer_pb.Offer, round_: Round, assignment: Assignment, edge: int, jobs: list[job_pb.Job]) -> None:
+def _fill_plan(offer: pb.Offer, round_: Round, assignment: Assignment, edge: int, jobs: list[pb.Job]) -> None:
     """Add all stops in order, with the ETAs computed by the round."""
     routes = assignment.candidates.routes
     assert routes is not None, "a round without routes has only direct plans"
@@ -226,7 +221,7 @@ def _fill_plan(offer: offer_pb.Offer, round_: Round, assignment: Assignment, edg
         offer.plan.append(to_plan_stop(stop, round_.as_of_us + round_us(moment_s * SECOND)))
 
 
-def _fill_direct_plan(offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, at_us: int, arrival_s: float) -> None:
+def _fill_direct_plan(offer: pb.Offer, state: MarketState, job: pb.Job, at_us: int, arrival_s: float) -> None:
     """Add the stops of a courier's only job, given that they reach its pickup ``arrival_s`` after ``at_us``."""
     visits = state.visits[job.job_id]
     legs_us = courier_legs_us(state, job, offer.courier_id, at_us)
@@ -236,7 +231,7 @@ def _fill_direct_plan(offer: offer_pb.Offer, state: MarketState, job: job_pb.Job
     )
 
 
-def _fill_reason(reason: offer_pb.OfferReason, round_: Round, assignment: Assignment, edge: int) -> None:
+def _fill_reason(reason: pb.OfferReason, round_: Round, assignment: Assignment, edge: int) -> None:
     """Record why this courier was chosen for the offer's first job."""
     candidates = assignment.candidates
     job = candidates.jobs.item(edge, 0)
@@ -253,7 +248,7 @@ def _fill_reason(reason: offer_pb.OfferReason, round_: Round, assignment: Assign
     reason.matcher = assignment.matcher
 
 
-def add_terms(record: offer_pb.OfferReason | offer_pb.Alternative, candidates: Candidates, edge: int) -> None:
+def add_terms(record: pb.OfferReason | pb.Alternative, candidates: Candidates, edge: int) -> None:
     """Add an edge's non-zero cost terms to ``record``."""
     terms = record.terms
     costs = candidates.terms[edge].tolist()
@@ -264,7 +259,7 @@ def add_terms(record: offer_pb.OfferReason | offer_pb.Alternative, candidates: C
             term.cost = cost
 
 
-def with_plan(offer: offer_pb.Offer, stops: Sequence[job_pb.PlanStop]) -> offer_pb.Offer:
+def with_plan(offer: pb.Offer, stops: Sequence[pb.PlanStop]) -> pb.Offer:
     """Return a copy of the offer with ``stops`` as its plan, or the offer itself if ``stops`` is empty."""
     if not stops:
         return offer
@@ -278,39 +273,37 @@ def with_plan(offer: offer_pb.Offer, stops: Sequence[job_pb.PlanStop]) -> offer_
 # --- Closing offers
 
 
-def build_answer(
-    offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome.ValueType, reason: Why
-) -> events_pb.OfferAnswered:
+def build_answer(offer: pb.Offer, outcome: pb.OfferOutcome.ValueType, reason: Why) -> pb.OfferAnswered:
     """Return the event that closes an open offer, for all of its jobs."""
     job_ids = [job.job_id for job in offer.jobs[:]]
-    answer = events_pb.OfferAnswered(
+    answer = pb.OfferAnswered(
         offer_id=offer.offer_id, courier_id=offer.courier_id, outcome=outcome, job_ids=job_ids, assigned=offer.assigned
     )
     return set_why(answer, reason)
 
 
-def build_withdrawal(offer: offer_pb.Offer, reason: Why) -> events_pb.OfferAnswered:
+def build_withdrawal(offer: pb.Offer, reason: Why) -> pb.OfferAnswered:
     """Return the event that withdraws an open offer."""
-    return build_answer(offer, courier_pb.OFFER_OUTCOME_WITHDRAWN, reason)
+    return build_answer(offer, pb.OFFER_OUTCOME_WITHDRAWN, reason)
 
 
 # --- Waves
 
 
-def get_other_offers(state: MarketState, offer: offer_pb.Offer) -> list[offer_pb.Offer]:
+def get_other_offers(state: MarketState, offer: pb.Offer) -> list[pb.Offer]:
     """Return the other open offers of the same wave."""
     ids = (offer_id for offer_id in offer.wave_offer_ids if offer_id != offer.offer_id)
     return [state.offers.open[offer_id] for offer_id in ids if offer_id in state.offers.open]
 
 
-def get_open_offers(state: MarketState, offer_id: str) -> list[offer_pb.Offer]:
+def get_open_offers(state: MarketState, offer_id: str) -> list[pb.Offer]:
     """Return an open offer followed by the rest of its wave, or an empty list if the offer is closed."""
     offer = state.offers.open.get(offer_id)
     return [] if offer is None else [offer, *get_other_offers(state, offer)]
 
 
 def choose_wave_edges(
-    assignment: Assignment, chosen_edges: Sequence[int], offers: policy_pb.OfferPolicy, is_free: Callable[[int], bool]
+    assignment: Assignment, chosen_edges: Sequence[int], offers: pb.OfferPolicy, is_free: Callable[[int], bool]
 ) -> dict[int, list[int]]:
     """Map each chosen edge to the runner-up edges that complete its wave, cheapest first.
 
@@ -348,7 +341,7 @@ def choose_wave_edges(
     return waves
 
 
-def link_wave(events: Sequence[events_pb.Event]) -> None:
+def link_wave(events: Sequence[pb.Event]) -> None:
     """Link a job's draft offers into a wave."""
     offers = [event.offer_made.offer for event in events]
     for event, offer in zip(events, offers, strict=True):
@@ -357,11 +350,9 @@ def link_wave(events: Sequence[events_pb.Event]) -> None:
         offer.wave_offer_ids.extend(member.offer_id for member in offers)
 
 
-def accept(
-    state: MarketState, offer: offer_pb.Offer, reason: Why, now_us: int, drafts: Drafts
-) -> events_pb.OfferAnswered:
+def accept(state: MarketState, offer: pb.Offer, reason: Why, now_us: int, drafts: Drafts) -> pb.OfferAnswered:
     """Draft and return an acceptance with ETAs for the clients, and remove the courier from any zone queues."""
-    event = drafts.add(offer_answered=build_answer(offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason))
+    event = drafts.add(offer_answered=build_answer(offer, pb.OFFER_OUTCOME_ACCEPTED, reason))
     event.driven.SetInParent()  # the courier may change direction here, so end the current leg
     answer = event.offer_answered
 
@@ -376,9 +367,9 @@ def accept(
 def record_for_offered_couriers(
     state: MarketState,
     drafts: Drafts,
-    kind: InterventionKind.ValueType,
+    kind: pb.InterventionKind.ValueType,
     request: OperatorRequest,
-    job: job_pb.Job,
+    job: pb.Job,
     besides: str,
     **fields: Any,
 ) -> None:

@@ -23,11 +23,7 @@ from dispatcher.market.shared.job_limit import exceeds_job_limit, is_next_ride
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from geo.units import Ints
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.types_pb2 import Reason
+from gig.v1 import pb
 from matching.filters.checks import Violation
 from matching.filters.plan_check import check_plan, find_best_orders
 from matching.filters.registry import Capacity, Promise, Reserved, Zone
@@ -53,23 +49,23 @@ class PlanViolation:
     amount: float
 
     @property
-    def why(self) -> Reason:
+    def why(self) -> pb.Reason:
         """The violated constraint and the size of the violation, as a reason."""
         return build_reason(
-            parse_enum_value(types_pb.ReasonCode, f"breaks_{self.constraint}"), Value(count=round(self.amount))
+            parse_enum_value(pb.ReasonCode, f"breaks_{self.constraint}"), Value(count=round(self.amount))
         )
 
     @property
-    def why_with_job(self) -> Reason:
+    def why_with_job(self) -> pb.Reason:
         """Like ``why``, but prefixed with the affected job."""
-        return build_reason(types_pb.REASON_CODE_VIOLATION, Value(job_id=self.job_id), nest_reason(self.why))
+        return build_reason(pb.REASON_CODE_VIOLATION, Value(job_id=self.job_id), nest_reason(self.why))
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
     """A courier's ordered stops with their ETAs, and the violations that count against the plan."""
 
-    stops: list[job_pb.PlanStop]
+    stops: list[pb.PlanStop]
     violations: list[PlanViolation]
 
     @property
@@ -108,13 +104,13 @@ class PlanProblem:
     def for_courier(
         cls,
         state: MarketState,
-        courier: courier_pb.Courier,
+        courier: pb.Courier,
         new_job_ids: list[str],
         positions: PositionDelta,
         now_us: int,
     ) -> PlanProblem:
         """Build a courier's routing problem. Raise WrongState if there are new jobs and the courier is offline."""
-        if new_job_ids and courier.state == courier_pb.COURIER_STATE_OFFLINE:
+        if new_job_ids and courier.state == pb.COURIER_STATE_OFFLINE:
             raise WrongState("COURIER_OFFLINE", "the courier is offline", courier_id=courier.courier_id)
 
         accepted_stops = [to_stop_key(stop) for stop in courier.plan]
@@ -135,7 +131,7 @@ class PlanProblem:
 
     @classmethod
     def for_held_job(
-        cls, state: MarketState, job: job_pb.Job, stops: Iterable[StopKey], positions: PositionDelta, now_us: int
+        cls, state: MarketState, job: pb.Job, stops: Iterable[StopKey], positions: PositionDelta, now_us: int
     ) -> PlanProblem:
         """Build the routing problem for a job's courier from the state that ``state_with_plan`` returns."""
         view = state_with_plan(state, job, stops)
@@ -201,7 +197,7 @@ class PlanProblem:
         return PlanViolation(violation.constraint.name, self.stops[violation.point].job_id, violation.amount)
 
 
-def state_with_plan(state: MarketState, job: job_pb.Job, stops: Iterable[StopKey]) -> MarketState:
+def state_with_plan(state: MarketState, job: pb.Job, stops: Iterable[StopKey]) -> MarketState:
     """Return a copy of the state with ``job`` substituted and its courier limited to ``stops`` and their jobs."""
     courier = copy_message(state.couriers[job.courier_id])
     del courier.plan[:]
@@ -218,15 +214,13 @@ def state_with_plan(state: MarketState, job: job_pb.Job, stops: Iterable[StopKey
 # --- Adding jobs to a plan
 
 
-def plan_with_job(
-    state: MarketState, courier: courier_pb.Courier, job_id: str, positions: PositionDelta, now_us: int
-) -> Plan:
+def plan_with_job(state: MarketState, courier: pb.Courier, job_id: str, positions: PositionDelta, now_us: int) -> Plan:
     """Return the courier's best plan with one additional job, including all of its violations."""
     problem = PlanProblem.for_courier(state, courier, [job_id], positions, now_us)
     return problem.find_best_plan(_list_orders(state, courier, problem))
 
 
-def _list_orders(state: MarketState, courier: courier_pb.Courier, problem: PlanProblem) -> Ints:
+def _list_orders(state: MarketState, courier: pb.Courier, problem: PlanProblem) -> Ints:
     """Return the orderings to try. New stops may go between accepted ones if the policy or the courier allows it."""
     if is_next_ride(state, courier, {stop.job_id for stop in problem.stops[problem.accepted_count :]}):
         return np.arange(len(problem.stops))[None, :]
@@ -238,7 +232,7 @@ def _list_orders(state: MarketState, courier: courier_pb.Courier, problem: PlanP
     )
 
 
-def has_basis_changed(state: MarketState, courier: courier_pb.Courier, sequence: int, policy_version: int) -> bool:
+def has_basis_changed(state: MarketState, courier: pb.Courier, sequence: int, policy_version: int) -> bool:
     """Return whether the policy, the zones or the courier's accepted or reserved jobs changed after event ``sequence``.
 
     Jobs that the courier no longer has are ignored, because removing a job only shortens the plan.
@@ -251,7 +245,7 @@ def has_basis_changed(state: MarketState, courier: courier_pb.Courier, sequence:
     )
 
 
-def replan_offer(state: MarketState, offer: offer_pb.Offer, positions: PositionDelta, now_us: int) -> Plan:
+def replan_offer(state: MarketState, offer: pb.Offer, positions: PositionDelta, now_us: int) -> Plan:
     """Return the plan if an open offer were accepted now, keeping the offered stop order if it is still feasible."""
     courier = state.couriers[offer.courier_id]
     job_ids = [job.job_id for job in offer.jobs]
@@ -286,7 +280,7 @@ def replan_offer(state: MarketState, offer: offer_pb.Offer, positions: PositionD
     return problem.find_best_plan(other_orders, new_violations, preferred_order if is_complete else None)
 
 
-def find_withdrawal_reason(state: MarketState, offer: offer_pb.Offer, plan: Plan) -> str:
+def find_withdrawal_reason(state: MarketState, offer: pb.Offer, plan: Plan) -> str:
     """Return why the courier can no longer accept an offer that would result in ``plan``, or an empty string."""
     job_ids = [job.job_id for job in offer.jobs]
     if exceeds_job_limit(

@@ -27,7 +27,7 @@ from dispatcher.market.state.rounds import QueuedJob
 from dispatcher.market.travel.plans import count_urgent_jobs, find_overdue_stops, left_us
 from dispatcher.pricing.terms import build_weights, pays_driving
 from geo.units import Ints
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from matching.problem import (
     MISSING,
     Bools,
@@ -43,21 +43,21 @@ MAX_REACH_FACTOR = 4
 
 _SOLVERS = require_exhaustive(
     {
-        policy_pb.SOLVER_MIN_COST_FLOW: Solver.MIN_COST_FLOW,
-        policy_pb.SOLVER_GREEDY_NEAREST: Solver.GREEDY_NEAREST,
-        policy_pb.SOLVER_ROUTE_SEARCH: Solver.ROUTE_SEARCH,
+        pb.SOLVER_MIN_COST_FLOW: Solver.MIN_COST_FLOW,
+        pb.SOLVER_GREEDY_NEAREST: Solver.GREEDY_NEAREST,
+        pb.SOLVER_ROUTE_SEARCH: Solver.ROUTE_SEARCH,
     },
-    get_enum_numbers(policy_pb.Solver),
+    get_enum_numbers(pb.Solver),
     "solvers of a policy",
 )
 _INSERTIONS = require_exhaustive(
     {
-        policy_pb.INSERTION_UNSPECIFIED: Insertion.APPEND,
-        policy_pb.INSERTION_APPEND: Insertion.APPEND,
-        policy_pb.INSERTION_INSERT: Insertion.INSERT,
-        policy_pb.INSERTION_REORDER: Insertion.REORDER,
+        pb.INSERTION_UNSPECIFIED: Insertion.APPEND,
+        pb.INSERTION_APPEND: Insertion.APPEND,
+        pb.INSERTION_INSERT: Insertion.INSERT,
+        pb.INSERTION_REORDER: Insertion.REORDER,
     },
-    policy_pb.Insertion.values(),
+    pb.Insertion.values(),
     "insertions of a policy",
 )
 
@@ -212,7 +212,7 @@ def delay_overdue_couriers(problem: Problem, state: MarketState, numbers: Ints, 
 @lru_cache(maxsize=256)
 def _parse_rules(serialised: bytes, is_time_paid: bool) -> Mapping[str, Any]:
     """Return the problem fields that depend only on the policy, and can therefore be cached across rounds."""
-    matching = policy_pb.MatchingPolicy.FromString(serialised)
+    matching = pb.MatchingPolicy.FromString(serialised)
 
     return {
         "weights": build_weights(matching.weights, is_time_paid),
@@ -232,7 +232,7 @@ def _parse_rules(serialised: bytes, is_time_paid: bool) -> Mapping[str, Any]:
     }
 
 
-def _build_sharing(policy: policy_pb.SharingPolicy) -> Sharing:
+def _build_sharing(policy: pb.SharingPolicy) -> Sharing:
     return Sharing(
         jobs_per_offer=max(policy.jobs_per_offer, 1),
         jobs_per_courier=max(policy.jobs_per_courier, 1),

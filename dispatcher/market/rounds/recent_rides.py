@@ -17,12 +17,11 @@ from dispatcher.market.state.rounds import QueuedJob, vehicle_mask
 from dispatcher.market.travel.vehicles import filter_by_capacity
 from dispatcher.policy.defaults import has_pickup_limits
 from geo.units import Ints, Point
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.problem import MISSING, RecentRides
 
 WINDOW_S = 900
-CAR = vehicle_mask([types_pb.VEHICLE_TYPE_CAR])
+CAR = vehicle_mask([pb.VEHICLE_TYPE_CAR])
 
 
 def find_recent_rides(
@@ -59,9 +58,9 @@ def _count_working(state: MarketState, numbers: Ints) -> int:
     return int(np.count_nonzero(is_working))
 
 
-def _is_ordinary_ride(state: MarketState, job: job_pb.Job, queue_zone: int) -> bool:
+def _is_ordinary_ride(state: MarketState, job: pb.Job, queue_zone: int) -> bool:
     """Return whether a job is an immediate ride for any nearby car. Only these count, and only these are skipped."""
-    if job.kind != types_pb.JOB_KIND_RIDE or job.is_booking or queue_zone != MISSING:
+    if job.kind != pb.JOB_KIND_RIDE or job.is_booking or queue_zone != MISSING:
         return False
     if job.skills or job.vehicle_types:
         return False
@@ -82,7 +81,7 @@ def _iter_pickups(state: MarketState, now_us: int) -> Iterator[Point]:
             yield pickup
 
 
-def _read_pickup(state: MarketState, job: job_pb.Job) -> Point | None:
+def _read_pickup(state: MarketState, job: pb.Job) -> Point | None:
     """Return the pickup of an accepted ordinary ride, or None for any other job."""
     # A job that has since been postponed has no queue_time.
     if job.state not in lifecycle.TAKEN or not job.HasField("queue_time"):

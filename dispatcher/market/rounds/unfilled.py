@@ -9,7 +9,7 @@ from dispatcher.market.rounds.offers import fill_alternatives, fill_offer
 from dispatcher.market.rounds.problem import Round
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.quarantine import QuarantinedItems
-from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import pb
 from matching.solve.assignment import Assignment
 
 # Maximum number of other pairs to try when isolating the cause of a failure.
@@ -46,7 +46,7 @@ def _try_offer(state: MarketState, round_: Round, assignment: Assignment, edge: 
     """Dry-run an edge's offer and return the exception it raises, or None."""
     try:
         if is_still_possible(state, round_, assignment, edge):
-            offer = offer_pb.Offer()
+            offer = pb.Offer()
             fill_offer(offer, state, round_, assignment, edge, round_sequence=0, now_us=now_us)
             fill_alternatives(offer.reason, state, round_, assignment, [edge])
     except Exception as error:

@@ -26,8 +26,7 @@ from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.quarantine import QuarantinedItems
 from dispatcher.market.travel.disclosure import coarsen_problem, without_matching
 from dispatcher.market.travel.plans import find_overdue_stops, left_us
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from matching.filters.registry import FILTERS, EligibilityFilter
 from matching.problem import Problem
 from matching.solve.candidates import find_eligible_pairs
@@ -53,7 +52,7 @@ def explain_wait(
     language: Language,
     *,
     for_client: bool,
-) -> transparency_pb.ExplainWaitResponse:
+) -> pb.ExplainWaitResponse:
     """Return how many couriers each eligibility filter excludes, largest count first, with a summary sentence.
 
     If ``for_client`` is true, use coarse courier positions and ignore offers.
@@ -98,7 +97,7 @@ def explain_wait(
     if job_id in find_deprioritised_jobs(state, state.queue, now_us):
         sentence += " " + language.gettext(DEPRIORITISED)
 
-    return transparency_pb.ExplainWaitResponse(
+    return pb.ExplainWaitResponse(
         time=timestamp(now_us),
         couriers_considered=considered,
         couriers_eligible=eligible,
@@ -191,7 +190,7 @@ def find_stuck_jobs(state: MarketState, unreachable: UnreachableJobs, now_us: in
         yield StuckJob(stop.job_id, expected_us, sentence)
 
 
-def _describe_no_courier(state: MarketState, job: job_pb.Job, since_us: int, now_us: int) -> str:
+def _describe_no_courier(state: MarketState, job: pb.Job, since_us: int, now_us: int) -> str:
     limit_us = state.wait_limit(job)
     end = "waits until it is cancelled"
     if limit_us != NEVER:

@@ -23,11 +23,7 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.state.series import next_placement_us
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import series_pb2 as series_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.series_pb2 import ChangeSeriesRequest, CreateSeriesRequest, EndSeriesRequest, SkipSeriesDateRequest
+from gig.v1 import pb
 
 # --- Client commands
 
@@ -36,8 +32,8 @@ from gig.v1.series_pb2 import ChangeSeriesRequest, CreateSeriesRequest, EndSerie
 HORIZON_DAYS = 366
 
 
-@decides(CreateSeriesRequest)
-def create(state: MarketState, request: CreateSeriesRequest, context: Context) -> str:
+@decides(pb.CreateSeriesRequest)
+def create(state: MarketState, request: pb.CreateSeriesRequest, context: Context) -> str:
     """Create a series, unless the market would reject its first job."""
     now_us = context.now_us
     active_count = sum(not series.HasField("end_time") for series in state.series.list_for_client(request.client_id))
@@ -49,7 +45,7 @@ def create(state: MarketState, request: CreateSeriesRequest, context: Context) -
         )
         raise WrongState("TOO_MANY_SERIES", text, client_id=request.client_id)
 
-    series = series_pb.JobSeries(
+    series = pb.JobSeries(
         series_id=context.item_id,
         client_id=request.client_id,
         spec=request.spec,
@@ -60,12 +56,12 @@ def create(state: MarketState, request: CreateSeriesRequest, context: Context) -
 
     agenda = _build_agenda(series, now_us, earliest_us=now_us, too_early_text="must not be in the past")
     _plan(state, agenda, now_us)
-    context.add(series_created=events_pb.SeriesCreated(series=series, entered_by=_get_operator_id(series, context)))
+    context.add(series_created=pb.SeriesCreated(series=series, entered_by=_get_operator_id(series, context)))
     return context.item_id
 
 
-@decides(ChangeSeriesRequest)
-def change(state: MarketState, request: ChangeSeriesRequest, context: Context) -> str:
+@decides(pb.ChangeSeriesRequest)
+def change(state: MarketState, request: pb.ChangeSeriesRequest, context: Context) -> str:
     """Update a series for the jobs that have not been placed yet, keeping its used pickups and skipped dates."""
     now_us = context.now_us
     old_series = get_active_series(state, request.series_id, request.client_id)
@@ -90,12 +86,12 @@ def change(state: MarketState, request: ChangeSeriesRequest, context: Context) -
 
     agenda.reopen(now_us, has_other_places=_list_positions(old_series.spec) != _list_positions(series.spec))
     _plan(state, agenda, now_us)
-    context.add(series_changed=events_pb.SeriesChanged(series=series, entered_by=_get_operator_id(series, context)))
+    context.add(series_changed=pb.SeriesChanged(series=series, entered_by=_get_operator_id(series, context)))
     return request.series_id
 
 
-@decides(SkipSeriesDateRequest)
-def skip_date(state: MarketState, request: SkipSeriesDateRequest, context: Context) -> str:
+@decides(pb.SkipSeriesDateRequest)
+def skip_date(state: MarketState, request: pb.SkipSeriesDateRequest, context: Context) -> str:
     """Skip a date's jobs that have not been placed yet."""
     series = copy_message(get_active_series(state, request.series_id, request.client_id))
     agenda = Agenda(series)
@@ -110,23 +106,23 @@ def skip_date(state: MarketState, request: SkipSeriesDateRequest, context: Conte
     _skip(agenda, [request.date], context.now_us)
     set_next_pickups(series, agenda.next_times(), context.now_us)
     context.add(
-        series_changed=events_pb.SeriesChanged(
+        series_changed=pb.SeriesChanged(
             series=series, skipped_date=request.date, entered_by=_get_operator_id(series, context)
         )
     )
     return request.series_id
 
 
-@decides(EndSeriesRequest)
-def end(state: MarketState, request: EndSeriesRequest, context: Context) -> str:
+@decides(pb.EndSeriesRequest)
+def end(state: MarketState, request: pb.EndSeriesRequest, context: Context) -> str:
     """End a series. Jobs that have already been placed are unaffected."""
     series = copy_message(get_active_series(state, request.series_id, request.client_id))
     set_next_pickups(series, (), context.now_us)
-    context.add(series_ended=events_pb.SeriesEnded(series=series, entered_by=_get_operator_id(series, context)))
+    context.add(series_ended=pb.SeriesEnded(series=series, entered_by=_get_operator_id(series, context)))
     return request.series_id
 
 
-def set_next_pickups(series: series_pb.JobSeries, next_us: Sequence[int], now_us: int) -> None:
+def set_next_pickups(series: pb.JobSeries, next_us: Sequence[int], now_us: int) -> None:
     """Set the next pickups of a series, or end it now if there are none."""
     del series.next_times[:]
     series.next_times.extend(map(timestamp, next_us))
@@ -134,12 +130,12 @@ def set_next_pickups(series: series_pb.JobSeries, next_us: Sequence[int], now_us
         series.end_time.CopyFrom(timestamp(now_us))
 
 
-def _get_operator_id(series: series_pb.JobSeries, context: Context) -> str:
+def _get_operator_id(series: pb.JobSeries, context: Context) -> str:
     """Return the caller's ID, or an empty string if the caller is the client who owns the series."""
     return "" if context.caller_id == series.client_id else context.caller_id
 
 
-def get_active_series(state: MarketState, series_id: str, client_id: str | None = None) -> series_pb.JobSeries:
+def get_active_series(state: MarketState, series_id: str, client_id: str | None = None) -> pb.JobSeries:
     """Return a series. Raise NotFound, NotYours if a given client doesn't own it, or WrongState if it has ended."""
     series = state.series.by_id.get(series_id)
     if series is None:
@@ -151,7 +147,7 @@ def get_active_series(state: MarketState, series_id: str, client_id: str | None 
     return series
 
 
-def _build_agenda(series: series_pb.JobSeries, now_us: int, earliest_us: int, too_early_text: str) -> Agenda:
+def _build_agenda(series: pb.JobSeries, now_us: int, earliest_us: int, too_early_text: str) -> Agenda:
     """Validate a client-supplied series and return its agenda. Raise InvalidField if it is invalid."""
     booked = get_booked_time(series.spec)
     field = get_spec_path(booked.rank, booked.bound)
@@ -187,8 +183,8 @@ def _parse_skipped_date(field: str, text: str, today: date) -> date:
     return day
 
 
-def _list_positions(spec: job_pb.JobSpec) -> list[types_pb.Position]:
-    return list(find_messages(spec, types_pb.Position))
+def _list_positions(spec: pb.JobSpec) -> list[pb.Position]:
+    return list(find_messages(spec, pb.Position))
 
 
 def _plan(state: MarketState, agenda: Agenda, now_us: int) -> None:
@@ -223,7 +219,7 @@ def place_due_jobs(state: MarketState, series_id: str, now_us: int, drafts: Draf
         at_us = next_placement_us(series, state.policy)
 
 
-def _place_next(state: MarketState, series: series_pb.JobSeries, now_us: int, drafts: Drafts) -> series_pb.JobSeries:
+def _place_next(state: MarketState, series: pb.JobSeries, now_us: int, drafts: Drafts) -> pb.JobSeries:
     """Place the next job in a series and return the updated record.
 
     The series ends if its recurrence is no longer valid, for example because a time zone has been removed.
@@ -255,14 +251,12 @@ def _place_next(state: MarketState, series: series_pb.JobSeries, now_us: int, dr
         _record_miss(series, pickup_us, reason)
 
     drafts.add(
-        series_continued=events_pb.SeriesContinued(
-            series=series, pickup_time=series.last_time, job_id=job_id, reason=reason
-        )
+        series_continued=pb.SeriesContinued(series=series, pickup_time=series.last_time, job_id=job_id, reason=reason)
     )
     return series
 
 
-def _place(state: MarketState, series: series_pb.JobSeries, spec: job_pb.JobSpec, drafts: Drafts) -> tuple[str, str]:
+def _place(state: MarketState, series: pb.JobSeries, spec: pb.JobSpec, drafts: Drafts) -> tuple[str, str]:
     """Draft the job for a pickup. Return ``(job_id, "")``, or ``("", reason)`` if the market rejects it."""
     first_index = len(drafts.events)
     # The pickup time cannot identify the job, because a cancelled job can be placed again.
@@ -280,7 +274,7 @@ def _place(state: MarketState, series: series_pb.JobSeries, spec: job_pb.JobSpec
     return job_id, ""
 
 
-def _record_miss(series: series_pb.JobSeries, pickup_us: int, reason: str) -> None:
+def _record_miss(series: pb.JobSeries, pickup_us: int, reason: str) -> None:
     series.missed.add(pickup_time=timestamp(pickup_us), reason=reason)
     del series.missed[:-MAX_MISSED_PICKUPS]
 

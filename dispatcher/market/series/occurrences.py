@@ -13,11 +13,11 @@ from itertools import islice, takewhile
 
 from dispatcher.core.times import DAY_US, SECOND, set_time, timestamp, timestamp_us
 from dispatcher.market.series.recurrence import Pickups
-from gig.v1 import series_pb2 as series_pb
+from gig.v1 import pb
 
-PLACED = series_pb.PICKUP_OUTCOME_PLACED
-CANCELLED = series_pb.PICKUP_OUTCOME_CANCELLED
-NO_JOB = series_pb.PICKUP_OUTCOME_NO_JOB
+PLACED = pb.PICKUP_OUTCOME_PLACED
+CANCELLED = pb.PICKUP_OUTCOME_CANCELLED
+NO_JOB = pb.PICKUP_OUTCOME_NO_JOB
 # Number of upcoming pickups listed in a series record.
 MAX_LISTED_PICKUPS = 5
 # If a change moves a pickup across midnight by no more than this, it still counts as the same pickup.
@@ -29,7 +29,7 @@ _SAME_DATE_US = 2 * DAY_US
 class Agenda:
     """Reads and updates a series record. Times are market times in microseconds."""
 
-    def __init__(self, series: series_pb.JobSeries) -> None:
+    def __init__(self, series: pb.JobSeries) -> None:
         """Wrap a caller-owned record, which is modified in place. Raise InvalidField if its recurrence is invalid."""
         self.series = series
         self.pickups = Pickups(series.spec, series.recurrence)
@@ -72,7 +72,7 @@ class Agenda:
         pickup.job_id = job_id
         self.use_until(pickup_us + 1)
 
-    def use_until(self, end_us: int, outcome: series_pb.PickupOutcome.ValueType = NO_JOB) -> None:
+    def use_until(self, end_us: int, outcome: pb.PickupOutcome.ValueType = NO_JOB) -> None:
         """Mark all pickups before ``end_us`` as used, and prune those too old to be affected by a change."""
         series = self.series
         used_pickups = self._match_used_pickups()
@@ -99,7 +99,7 @@ class Agenda:
             if pickup.outcome == CANCELLED and (has_other_places or at_us != timestamp_us(pickup.pickup_time)):
                 pickup.outcome = NO_JOB
 
-    def _match_used_pickups(self) -> dict[int, series_pb.UsedPickup]:
+    def _match_used_pickups(self) -> dict[int, pb.UsedPickup]:
         """Match the used pickups to the current rule's pickups, and return them keyed by the matched time.
 
         Each matches the nearest pickup on the same date or within MAX_PICKUP_SHIFT_US. Placed jobs are matched first.
@@ -127,15 +127,13 @@ class Agenda:
                 matches[at_us] = index
         return {at_us: used_pickups[index] for at_us, index in matches.items()}
 
-    def _add(self, pickup_us: int, outcome: series_pb.PickupOutcome.ValueType) -> series_pb.UsedPickup:
+    def _add(self, pickup_us: int, outcome: pb.PickupOutcome.ValueType) -> pb.UsedPickup:
         self.series.used_count += 1
         self.series.used.append(self._build_record(pickup_us, outcome))
         return self.series.used[-1]
 
-    def _build_record(self, pickup_us: int, outcome: series_pb.PickupOutcome.ValueType) -> series_pb.UsedPickup:
-        return series_pb.UsedPickup(
-            pickup_time=timestamp(pickup_us), date=self._format_date(pickup_us), outcome=outcome
-        )
+    def _build_record(self, pickup_us: int, outcome: pb.PickupOutcome.ValueType) -> pb.UsedPickup:
+        return pb.UsedPickup(pickup_time=timestamp(pickup_us), date=self._format_date(pickup_us), outcome=outcome)
 
     def _format_date(self, time_us: int) -> str:
         return self.pickups.to_date(time_us).isoformat()

@@ -18,8 +18,7 @@ from dispatcher.core.time_zones import parse_time_zone
 from dispatcher.core.times import EPOCH, SECOND, set_time, timestamp_us, to_unix_us
 from dispatcher.market.job_model.orders import fill_order
 from dispatcher.market.job_model.stops import BookedTime, find_booked_time
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import series_pb2 as series_pb
+from gig.v1 import pb
 
 # --- Parsing rules
 
@@ -163,9 +162,9 @@ def _refuse(text: str) -> NoReturn:
 # --- Pickups
 
 
-def get_booked_time(spec: job_pb.JobSpec) -> BookedTime:
+def get_booked_time(spec: pb.JobSpec) -> BookedTime:
     """Return the booked time that a series repeats. Raise InvalidField if the job doesn't have one."""
-    booked = find_booked_time(spec.kind, fill_order(job_pb.Job(), spec).stops[:])
+    booked = find_booked_time(spec.kind, fill_order(pb.Job(), spec).stops[:])
     if booked is None:
         raise InvalidField("spec.pickup_after", "is required unless dropoff_after is set: it sets the series' time")
     return booked
@@ -185,7 +184,7 @@ class Pickups:
         count: The rule's COUNT, or None. The caller is responsible for enforcing it.
     """
 
-    def __init__(self, spec: job_pb.JobSpec, recurrence: series_pb.Recurrence) -> None:
+    def __init__(self, spec: pb.JobSpec, recurrence: pb.Recurrence) -> None:
         """Anchor the rule at the booked time in ``spec``. Raise InvalidField if the recurrence is invalid."""
         self._zone = parse_time_zone("recurrence.time_zone", recurrence.time_zone)
         self._spec = spec
@@ -214,7 +213,7 @@ class Pickups:
         """Return the local date of a market time."""
         return _to_local(time_us, self._zone).date()
 
-    def build_job(self, pickup_us: int) -> job_pb.JobSpec:
+    def build_job(self, pickup_us: int) -> pb.JobSpec:
         """Return the job spec for a pickup. All times shift equally, so DST changes don't alter window lengths."""
         spec = copy_message(self._spec)
         for stamp in find_messages(spec, Timestamp):

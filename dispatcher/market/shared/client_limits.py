@@ -14,9 +14,7 @@ from dispatcher.market.state.clients import Group
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.pricing.cancellation import Finding, grace_us
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 
 def find_limits_holder(state: MarketState, client_id: str) -> str:
@@ -26,11 +24,11 @@ def find_limits_holder(state: MarketState, client_id: str) -> str:
 
 def has_lowered_limit(state: MarketState, client_id: str) -> bool:
     """Return whether an operator has set any of the client's limits lower than the policy's."""
-    own_limits = state.people.own_limits.get(client_id, policy_pb.ClientLimits())
+    own_limits = state.people.own_limits.get(client_id, pb.ClientLimits())
     return any(limit < getattr(state.policy.client_limits, field.name) for field, limit in own_limits.ListFields())
 
 
-def get_client_limits(state: MarketState, client_id: str) -> policy_pb.ClientLimits:
+def get_client_limits(state: MarketState, client_id: str) -> pb.ClientLimits:
     """Return a client's effective limits: the policy's, with any operator overrides. Treat the result as read-only."""
     own_limits = state.people.own_limits.get(find_limits_holder(state, client_id)) if state.people.own_limits else None
     if own_limits is None:
@@ -78,9 +76,9 @@ def check_open_quotes(state: MarketState, client_id: str) -> None:
 # --- Cancellations
 
 
-def limit_free_cancellations(state: MarketState, job: job_pb.Job, finding: Finding, now_us: int) -> Finding:
+def limit_free_cancellations(state: MarketState, job: pb.Job, finding: Finding, now_us: int) -> Finding:
     """Return ``finding``, or a finding of client fault if the client has used up their free cancellations."""
-    if job.state not in lifecycle.HELD or finding.fault != job_pb.FAULT_NOBODY:
+    if job.state not in lifecycle.HELD or finding.fault != pb.FAULT_NOBODY:
         return finding
 
     cancelled_ids = _get_job_ids(state, job.client_id, Group.CANCELLED_IN_GRACE)
@@ -94,9 +92,9 @@ def limit_free_cancellations(state: MarketState, job: job_pb.Job, finding: Findi
         return finding
 
     why = build_reason(
-        types_pb.REASON_CODE_FREE_CANCELLATIONS_USED, Value(count=limit), Value(duration_us=state.parameters.memory_us)
+        pb.REASON_CODE_FREE_CANCELLATIONS_USED, Value(count=limit), Value(duration_us=state.parameters.memory_us)
     )
-    return Finding(job_pb.FAULT_CLIENT, why)
+    return Finding(pb.FAULT_CLIENT, why)
 
 
 # --- Jobs beyond ``trusted_jobs``
@@ -153,7 +151,7 @@ def find_deprioritised_jobs(state: MarketState, queue: Collection[str], now_us: 
     return untrusted_ids.intersection(queue)
 
 
-def _is_binding(state: MarketState, job: job_pb.Job, now_us: int) -> bool:
+def _is_binding(state: MarketState, job: pb.Job, now_us: int) -> bool:
     """Return whether the client can no longer cancel an active job for free."""
     if job.state not in lifecycle.HELD:
         return False

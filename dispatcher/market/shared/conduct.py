@@ -9,13 +9,11 @@ from dispatcher.core.times import SECOND
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.standing import GOOD_ACCOUNT, Account, level_to_proto
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from ratings.standing import Breach, Level, find_breaches
 
 
-def find_required_change(state: MarketState, person_id: str) -> rating_pb.StandingChange | None:
+def find_required_change(state: MarketState, person_id: str) -> pb.StandingChange | None:
     """Return the change in standing that the rules currently require, or None.
 
     Rules can only put an account on watch or under review. They never relax a level that was set manually.
@@ -29,7 +27,7 @@ def find_required_change(state: MarketState, person_id: str) -> rating_pb.Standi
     if level == account.level or (level < account.level and account.is_set_by_human):
         return None
 
-    change = rating_pb.StandingChange(
+    change = pb.StandingChange(
         person_id=person_id,
         before=level_to_proto(account.level),
         after=level_to_proto(level),
@@ -37,13 +35,13 @@ def find_required_change(state: MarketState, person_id: str) -> rating_pb.Standi
     )
     if breach is not None:
         change.rule = breach.rule.name
-        change.cause = parse_enum_value(policy_pb.StandingCause, breach.rule.cause.name)
+        change.cause = parse_enum_value(pb.StandingCause, breach.rule.cause.name)
         change.value = breach.value
         change.threshold = breach.rule.threshold
         change.count = breach.count
         change.margin = breach.margin
     else:
-        change.why.code = types_pb.REASON_CODE_NO_RULE_APPLIES
+        change.why.code = pb.REASON_CODE_NO_RULE_APPLIES
     return change
 
 
@@ -81,18 +79,18 @@ def end_unfounded_watches(state: MarketState) -> None:
     """Schedule a return to good standing for each account on watch that no longer breaches any rule."""
     for person_id, account in state.standing.accounts.items():
         change = find_required_change(state, person_id) if account.level is Level.WATCH else None
-        if change is not None and change.after == policy_pb.STANDING_LEVEL_GOOD:
+        if change is not None and change.after == pb.STANDING_LEVEL_GOOD:
             _record_finding(state, person_id, change)
 
 
 def recheck_old_findings(state: MarketState) -> None:
     """Re-evaluate pending low-score findings that have no margin of error, as found in snapshots from version 0.3.0."""
     for person_id, change in list(state.standing.findings.items()):
-        if change.cause == policy_pb.STANDING_CAUSE_SCORE_BELOW and not change.margin:
+        if change.cause == pb.STANDING_CAUSE_SCORE_BELOW and not change.margin:
             _record_finding(state, person_id, find_required_change(state, person_id))
 
 
-def _record_finding(state: MarketState, person_id: str, change: rating_pb.StandingChange | None) -> None:
+def _record_finding(state: MarketState, person_id: str, change: pb.StandingChange | None) -> None:
     if change is None:
         state.standing.findings.pop(person_id, None)
     else:

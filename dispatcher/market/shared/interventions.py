@@ -7,19 +7,14 @@ from typing import Any, Literal, Protocol
 from dispatcher.core.errors import InvalidField
 from dispatcher.languages.reasons import format_reason
 from dispatcher.market.state.drafts import Drafts
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.operations_service_pb2 import InterveneRequest
-from gig.v1.types_pb2 import Reason
+from gig.v1 import pb
 
-OPERATOR_DECIDED = Reason(code=types_pb.REASON_CODE_OPERATOR_DECIDED)
+OPERATOR_DECIDED = pb.Reason(code=pb.REASON_CODE_OPERATOR_DECIDED)
 # The same reason as a string, for plain-text fields.
 BY_OPERATOR = format_reason(OPERATOR_DECIDED)
 
 
-AGREED_WITH_OPERATOR = Reason(code=types_pb.REASON_CODE_AGREED_WITH_OPERATOR)
+AGREED_WITH_OPERATOR = pb.Reason(code=pb.REASON_CODE_AGREED_WITH_OPERATOR)
 
 
 class OperatorRequest(Protocol):
@@ -29,7 +24,7 @@ class OperatorRequest(Protocol):
     reason: str
 
 
-def require_details(request: InterveneRequest, field: Literal["adjustment", "assignment"]) -> Any:
+def require_details(request: pb.InterveneRequest, field: Literal["adjustment", "assignment"]) -> Any:
     """Return the request field that this kind of intervention requires. Raise InvalidField if it is missing."""
     if not request.HasField(field):
         raise InvalidField(field, "is required for this kind of intervention")
@@ -44,9 +39,9 @@ def check_reason(request: OperatorRequest) -> None:
 
 def record_intervention(
     drafts: Drafts,
-    kind: transparency_pb.InterventionKind.ValueType,
+    kind: pb.InterventionKind.ValueType,
     request: OperatorRequest,
-    postings: types_pb.Postings | None = None,
+    postings: pb.Postings | None = None,
     **fields: Any,
 ) -> str:
     """Draft an intervention record. Call this before drafting the events for the intervention's effects.
@@ -66,13 +61,13 @@ def record_intervention(
     """
     check_reason(request)
 
-    intervention = transparency_pb.Intervention(kind=kind, reason=request.reason, **fields)
-    body = events_pb.OperatorActed(operator_id=request.operator_id, intervention=intervention, postings=postings)
+    intervention = pb.Intervention(kind=kind, reason=request.reason, **fields)
+    body = pb.OperatorActed(operator_id=request.operator_id, intervention=intervention, postings=postings)
     event = drafts.add(operator_acted=body)
     event.operator_acted.decision_id = drafts.new_id("intervention", event)
     return event.operator_acted.decision_id
 
 
-def get_job_fields(job: job_pb.Job) -> dict[str, Any]:
+def get_job_fields(job: pb.Job) -> dict[str, Any]:
     """Return the Intervention fields that identify a job, its client and its courier."""
     return {"job_ids": [job.job_id], "client_id": job.client_id, "courier_id": job.courier_id}

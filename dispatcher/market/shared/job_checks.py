@@ -35,9 +35,7 @@ from dispatcher.market.travel.roads import check_streets
 from dispatcher.market.travel.speeds import get_pace, get_travel_model
 from dispatcher.market.travel.vehicles import check_can_be_carried
 from geo.zones.zone_set import ZoneSet
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.loads import NO_LOAD
 
 # Default loads, which are accepted without checking that a vehicle can carry them.
@@ -56,7 +54,7 @@ MAX_TOTAL_STOPS = 64
 # --- Who may act on a job
 
 
-def get_client_job(state: MarketState, job_id: str, client_id: str) -> job_pb.Job:
+def get_client_job(state: MarketState, job_id: str, client_id: str) -> pb.Job:
     """Return a job that belongs to the client. Raise NotFound or NotYours otherwise."""
     job = state.job(job_id)
     if job.client_id != client_id:
@@ -64,7 +62,7 @@ def get_client_job(state: MarketState, job_id: str, client_id: str) -> job_pb.Jo
     return job
 
 
-def get_held_job(state: MarketState, job_id: str, courier_id: str) -> job_pb.Job:
+def get_held_job(state: MarketState, job_id: str, courier_id: str) -> pb.Job:
     """Return a job that the courier has accepted and not finished. Raise NotFound, NotYours or WrongState."""
     interrupted_job = state.incidents.interrupted.get((job_id, courier_id))
     if interrupted_job is not None and not interrupted_job.needs_operator:
@@ -79,7 +77,7 @@ def get_held_job(state: MarketState, job_id: str, courier_id: str) -> job_pb.Job
     return job
 
 
-def get_picked_up_job(state: MarketState, job_id: str, courier_id: str, addition: str) -> job_pb.Job:
+def get_picked_up_job(state: MarketState, job_id: str, courier_id: str, addition: str) -> pb.Job:
     """Return a job that the courier has picked up and not finished. ``addition`` is used in the error message."""
     job = get_held_job(state, job_id, courier_id)
     if job.state != lifecycle.PICKED_UP:
@@ -90,7 +88,7 @@ def get_picked_up_job(state: MarketState, job_id: str, courier_id: str, addition
 
 def get_job_or_past(
     state: MarketState, job_id: str, past: commands.PastJob | None, *, needs_events: bool = False
-) -> job_pb.Job:
+) -> pb.Job:
     """Return a job from memory, falling back to ``past`` from the database. Raise NotInMemory if neither exists."""
     job = state.jobs.get(job_id)
     if job is not None:
@@ -100,18 +98,18 @@ def get_job_or_past(
     return past.job
 
 
-def check_open(job: job_pb.Job, stop: job_pb.JobStop, reason: str = "STOP_REPORTED") -> None:
+def check_open(job: pb.Job, stop: pb.JobStop, reason: str = "STOP_REPORTED") -> None:
     """Raise WrongState with the given reason code unless the stop is still open."""
-    if stop.state == job_pb.STOP_STATE_OPEN:
+    if stop.state == pb.STOP_STATE_OPEN:
         return
 
-    text = f"{format_stop_name(stop)} is already marked as {value_name(job_pb.StopState, stop.state)}"
-    if stop.state == job_pb.STOP_STATE_FAILED:
+    text = f"{format_stop_name(stop)} is already marked as {value_name(pb.StopState, stop.state)}"
+    if stop.state == pb.STOP_STATE_FAILED:
         text += ". To serve it after all, report TRY_AGAIN first"
     raise WrongState(reason, text, job_id=job.job_id)
 
 
-def check_stop_count(job: job_pb.Job) -> None:
+def check_stop_count(job: pb.Job) -> None:
     """Raise WrongState if users have added too many stops to a job. The market itself may exceed the limits."""
     if len(get_route(job)) > MAX_ROUTE_STOPS or len(job.stops) > MAX_TOTAL_STOPS:
         text = (
@@ -121,7 +119,7 @@ def check_stop_count(job: job_pb.Job) -> None:
         raise WrongState("TOO_MANY_STOPS", text, job_id=job.job_id)
 
 
-def _build_ended_error(state: MarketState, job: job_pb.Job) -> WrongState:
+def _build_ended_error(state: MarketState, job: pb.Job) -> WrongState:
     """Build the error for a report on a finished job, with advice if lost contact or an operator ended it."""
     name = lifecycle.state_name(job.state)
     text = f"job {job.job_id!r} is {name}"
@@ -131,7 +129,7 @@ def _build_ended_error(state: MarketState, job: job_pb.Job) -> WrongState:
             f": it was ended at {end_time} because your phone was silent. "
             "If you did the work, report it, or call ContestDecision with the decision_id of the notice"
         )
-    elif job.ended_by == job_pb.ACTOR_OPERATOR:
+    elif job.ended_by == pb.ACTOR_OPERATOR:
         text += ": an operator has ended it, and your statement shows its pay. You need not report anything more"
 
     return WrongState("JOB_ENDED", text, job_id=job.job_id, state=name)
@@ -140,25 +138,25 @@ def _build_ended_error(state: MarketState, job: job_pb.Job) -> WrongState:
 # --- Job validation
 
 
-def resolve_goods(state: MarketState, client_id: str, spec: job_pb.JobSpec) -> types_pb.Goods.ValueType:
+def resolve_goods(state: MarketState, client_id: str, spec: pb.JobSpec) -> pb.Goods.ValueType:
     """Return a delivery's goods type from the JobSpec, falling back to the client's profile and then the policy."""
     profile = state.people.profiles.get(client_id)
     policy = state.policy
-    client_goods = profile.goods if profile else types_pb.GOODS_UNSPECIFIED
+    client_goods = profile.goods if profile else pb.GOODS_UNSPECIFIED
     goods = spec.goods or client_goods or policy.jobs.goods
 
-    has_tours = policy.matching.solver == policy_pb.SOLVER_ROUTE_SEARCH
-    if goods == types_pb.GOODS_PARCEL and not has_tours:
-        return types_pb.GOODS_EXPRESS
+    has_tours = policy.matching.solver == pb.SOLVER_ROUTE_SEARCH
+    if goods == pb.GOODS_PARCEL and not has_tours:
+        return pb.GOODS_EXPRESS
     return goods
 
 
 def check_job(
     state: MarketState,
-    job: job_pb.Job,
+    job: pb.Job,
     now_us: int,
     *,
-    before: job_pb.Job | None = None,
+    before: pb.Job | None = None,
     is_quoted: bool = False,
     by_operator: bool = False,
     may_leave_map: bool = False,
@@ -236,7 +234,7 @@ def rename_error_field(field: str) -> Iterator[None]:
         raise InvalidField(field, error.description, error.reason) from error
 
 
-def _check_positions(job: job_pb.Job, before: job_pb.Job | None) -> None:
+def _check_positions(job: pb.Job, before: pb.Job | None) -> None:
     """Raise InvalidField if a new stop is at 0,0, which is what a position without its two fields decodes to."""
     for rank, stop in enumerate_route(job):
         position = stop.place.position
@@ -246,7 +244,7 @@ def _check_positions(job: job_pb.Job, before: job_pb.Job | None) -> None:
             raise InvalidField(get_spec_path(rank, "place.position"), "is empty (0,0): set latitude and longitude")
 
 
-def _iter_stop_uses(job: job_pb.Job) -> Iterator[tuple[int, str, types_pb.Position]]:
+def _iter_stop_uses(job: pb.Job) -> Iterator[tuple[int, str, pb.Position]]:
     """Yield ``(rank, use, position)`` for each stop, where ``use`` is "pickup" or "dropoff". A stop can yield both.
 
     A later stop with no declared load counts as a drop-off, because something may be unloaded there.
@@ -265,14 +263,14 @@ def check_at_most(state: MarketState, field: str, at_us: int, latest_us: int, re
         raise InvalidField(field, f"must be at most {format_moment(latest_us, state.time_zone)}", reason)
 
 
-def check_zones(zones: ZoneSet, position: types_pb.Position, end: str, field: str) -> None:
+def check_zones(zones: ZoneSet, position: pb.Position, end: str, field: str) -> None:
     """Raise InvalidField for ``field`` if the zones forbid this ``end`` ("pickup" or "dropoff") at ``position``."""
     refusal = zones.find_refusal(position.latitude, position.longitude, end)
     if refusal:
         raise InvalidField(field, refusal, "ZONE")
 
 
-def find_pause(state: MarketState, position: types_pb.Position, pickup_us: int) -> types_pb.IntakePause | None:
+def find_pause(state: MarketState, position: pb.Position, pickup_us: int) -> pb.IntakePause | None:
     """Return the intake pause that blocks a pickup at this position and market time (microseconds), or None."""
     if not state.pauses:
         return None
@@ -284,7 +282,7 @@ def find_pause(state: MarketState, position: types_pb.Position, pickup_us: int) 
     return None
 
 
-def _check_intake(state: MarketState, job: job_pb.Job, before: job_pb.Job | None, now_us: int) -> None:
+def _check_intake(state: MarketState, job: pb.Job, before: pb.Job | None, now_us: int) -> None:
     """Raise WrongState if a job has more pickups during an intake pause than it had ``before``."""
     new_pickups = _count_paused_pickups(state, job, now_us)
     if before is not None:
@@ -297,7 +295,7 @@ def _check_intake(state: MarketState, job: job_pb.Job, before: job_pb.Job | None
         raise WrongState("INTAKE_PAUSED", text, zone=zone, until_time=pause.until_time.ToJsonString())
 
 
-def _count_paused_pickups(state: MarketState, job: job_pb.Job, now_us: int) -> Counter[str]:
+def _count_paused_pickups(state: MarketState, job: pb.Job, now_us: int) -> Counter[str]:
     """Count the remaining pickups that fall in a pause, by zone, if the courier left the last reached stop now."""
     visits = build_visits(job, state.job_rules.default_service_us)
     passed = count_passed_stops(job)
@@ -319,9 +317,7 @@ def _count_paused_pickups(state: MarketState, job: job_pb.Job, now_us: int) -> C
     return counts
 
 
-def _check_windows(
-    state: MarketState, job: job_pb.Job, before: job_pb.Job | None, now_us: int, *, is_quoted: bool
-) -> None:
+def _check_windows(state: MarketState, job: pb.Job, before: pb.Job | None, now_us: int, *, is_quoted: bool) -> None:
     """Raise InvalidField if a time is in the past, is beyond the policy's horizon or conflicts with another time.
 
     A stop's latest time must be after its own earliest time and those of all preceding stops. Times carried over from
@@ -366,7 +362,7 @@ def _check_windows(
             raise InvalidField(get_spec_path(rank, "before"), text, "PAST_PROMISE")
 
 
-def _check_content(job: job_pb.Job) -> None:
+def _check_content(job: pb.Job) -> None:
     """Raise InvalidField if a job's stop details and items together exceed MAX_CONTENT_BYTES."""
     details = [stop.details for stop in get_route(job) if stop.purpose not in (SECOND_ATTEMPT, RETURN)]
     size = sum([part.ByteSize() for part in details + job.items[:]])

@@ -11,9 +11,7 @@ from collections.abc import Collection
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.plans import count_urgent_jobs
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.types_pb2 import JOB_KIND_RIDE
+from gig.v1 import pb
 
 
 def max_urgent_jobs(state: MarketState, offered: int = 1) -> int:
@@ -25,7 +23,7 @@ def max_urgent_jobs(state: MarketState, offered: int = 1) -> int:
 
 
 def exceeds_job_limit(
-    state: MarketState, courier: courier_pb.Courier, new_job_ids: Collection[str], *, by_operator: bool
+    state: MarketState, courier: pb.Courier, new_job_ids: Collection[str], *, by_operator: bool
 ) -> bool:
     """Return whether the new jobs would put the courier over the limit. Only an operator may add a next ride."""
     if by_operator and is_next_ride(state, courier, new_job_ids):
@@ -33,7 +31,7 @@ def exceeds_job_limit(
     return count_urgent_jobs(state, [*courier.job_ids, *new_job_ids]) > max_urgent_jobs(state, len(new_job_ids))
 
 
-def is_next_ride(state: MarketState, courier: courier_pb.Courier, new_job_ids: Collection[str]) -> bool:
+def is_next_ride(state: MarketState, courier: pb.Courier, new_job_ids: Collection[str]) -> bool:
     """Return whether the new jobs would be the courier's next ride."""
     if state.policy.matching.sharing.under_way or len(new_job_ids) != 1:
         return False
@@ -42,15 +40,15 @@ def is_next_ride(state: MarketState, courier: courier_pb.Courier, new_job_ids: C
     return _has_ride(state, new_job_ids) and 0 < count <= max_urgent_jobs(state, count)
 
 
-def has_next_ride(state: MarketState, courier: courier_pb.Courier) -> bool:
+def has_next_ride(state: MarketState, courier: pb.Courier) -> bool:
     """Return whether one of the courier's accepted jobs is a next ride."""
     is_over_limit = count_urgent_jobs(state, courier.job_ids) > max_urgent_jobs(state, len(courier.job_ids))
     return is_over_limit and _has_ride(state, courier.job_ids)
 
 
-def would_pool_next_ride(state: MarketState, job: job_pb.Job) -> bool:
+def would_pool_next_ride(state: MarketState, job: pb.Job) -> bool:
     """Return whether picking up this ride now would pool it with a rider who was to be dropped off first."""
-    if state.policy.matching.sharing.under_way or job.kind != JOB_KIND_RIDE:
+    if state.policy.matching.sharing.under_way or job.kind != pb.JOB_KIND_RIDE:
         return False
 
     planned_ids = [stop.job_id for stop in state.couriers[job.courier_id].plan]
@@ -60,4 +58,4 @@ def would_pool_next_ride(state: MarketState, job: job_pb.Job) -> bool:
 
 
 def _has_ride(state: MarketState, job_ids: Collection[str]) -> bool:
-    return any(state.jobs[job_id].kind == JOB_KIND_RIDE for job_id in job_ids)
+    return any(state.jobs[job_id].kind == pb.JOB_KIND_RIDE for job_id in job_ids)

@@ -16,24 +16,20 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context
 from dispatcher.pricing.prices import set_final_fare
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.events_pb2 import StopReport
-from gig.v1.snapshot_pb2 import InterruptedJob
+from gig.v1 import pb
 
-COMPLETED = courier_pb.PROGRESS_STEP_COMPLETED
+COMPLETED = pb.PROGRESS_STEP_COMPLETED
 # Maximum number of pending late reports for the same step, each with a different amount.
 MAX_REPORT_VERSIONS = 3
 
 
-def find_courier_work(state: MarketState, job: job_pb.Job, courier_id: str) -> InterruptedJob | None:
+def find_courier_work(state: MarketState, job: pb.Job, courier_id: str) -> pb.InterruptedJob | None:
     """Return a copy of the courier's work record for a job, or None if it was never assigned to them."""
     interrupted = state.incidents.find_interrupted(job.job_id, courier_id)
     if job.courier_id != courier_id or not job.HasField("assign_time"):
         return copy_message(interrupted) if interrupted else None
 
-    work = copy_message(interrupted or InterruptedJob(job_id=job.job_id, courier_id=courier_id))
+    work = copy_message(interrupted or pb.InterruptedJob(job_id=job.job_id, courier_id=courier_id))
     if not work.HasField("pay") or job.state == lifecycle.COMPLETED:
         work.pay.CopyFrom(job.pay)
         work.paid_minor_units = job.money.pay_minor_units + job.money.held_minor_units + job.money.refused_minor_units
@@ -43,12 +39,12 @@ def find_courier_work(state: MarketState, job: job_pb.Job, courier_id: str) -> I
     return work
 
 
-def is_about_bill(report: StopReport) -> bool:
+def is_about_bill(report: pb.StopReport) -> bool:
     """Return whether a late report reprices a ride or adds an expense. Such reports have no progress step."""
     return report.ends_here or report.HasField("meter_minor_units") or report.HasField("expense")
 
 
-def find_meter(work: InterruptedJob) -> int | None:
+def find_meter(work: pb.InterruptedJob) -> int | None:
     """Return the latest taximeter amount in a courier's accepted and pending reports, in minor units, or None."""
     amounts = [
         report.meter_minor_units for report in (*work.recorded, *work.waiting) if report.HasField("meter_minor_units")
@@ -56,12 +52,12 @@ def find_meter(work: InterruptedJob) -> int | None:
     return amounts[LAST] if amounts else None
 
 
-def list_waiting_expenses(work: InterruptedJob) -> list[job_pb.Expense]:
+def list_waiting_expenses(work: pb.InterruptedJob) -> list[pb.Expense]:
     """Return the courier's expenses that are awaiting an operator's decision."""
     return [report.expense for report in work.waiting if report.HasField("expense")]
 
 
-def view_as_reported(job: job_pb.Job, work: InterruptedJob) -> job_pb.Job:
+def view_as_reported(job: pb.Job, work: pb.InterruptedJob) -> pb.Job:
     """Return a copy of the job as its courier bills it at the last stop, with their late meter amount and expenses.
 
     If there are neither, return the job itself.
@@ -83,11 +79,9 @@ def view_as_reported(job: job_pb.Job, work: InterruptedJob) -> job_pb.Job:
     return reported_job
 
 
-def keep_late_fare(
-    job: job_pb.Job, work: InterruptedJob, request: courier_pb.RepriceRideRequest, context: Context
-) -> None:
+def keep_late_fare(job: pb.Job, work: pb.InterruptedJob, request: pb.RepriceRideRequest, context: Context) -> None:
     """Log a new price for a ride that is no longer assigned to its driver, unless it is a duplicate."""
-    report = StopReport(courier_id=work.courier_id, stop=job.stops[LAST].stop_id, time=timestamp(context.now_us))
+    report = pb.StopReport(courier_id=work.courier_id, stop=job.stops[LAST].stop_id, time=timestamp(context.now_us))
     has_ended_elsewhere = any(other.ends_here for other in (*work.recorded, *work.waiting))
     report.ends_here = request.ends_here and not (has_ended_elsewhere or job.HasField("end_here_minor_units"))
 
@@ -101,7 +95,7 @@ def keep_late_fare(
 
 
 def draft_late_reports(
-    job: job_pb.Job, work: InterruptedJob, reports: list[StopReport], reason: str, drafts: Drafts
+    job: pb.Job, work: pb.InterruptedJob, reports: list[pb.StopReport], reason: str, drafts: Drafts
 ) -> None:
     """Draft a late report, the last item in ``reports``. Raise WrongState if it was rejected or resent too often."""
     report = reports[LAST]
@@ -113,7 +107,7 @@ def draft_late_reports(
         text = "this report was rejected, or has been changed too many times: call the desk"
         raise WrongState("ALREADY_REPORTED", text, job_id=job.job_id)
 
-    late_work = events_pb.WorkReportedLate(
+    late_work = pb.WorkReportedLate(
         job_id=job.job_id, courier_id=work.courier_id, client_id=job.client_id, reports=reports, reason=reason
     )
     drafts.add(work_reported_late=late_work)

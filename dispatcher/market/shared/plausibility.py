@@ -22,33 +22,30 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from geo.travel.models import scalar_great_circle_m
 from geo.units import Point
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 
-ARRIVED = courier_pb.PROGRESS_STEP_ARRIVED
-PICKED_UP = courier_pb.PROGRESS_STEP_PICKED_UP
-COMPLETED = courier_pb.PROGRESS_STEP_COMPLETED
-NO_SHOW = courier_pb.PROGRESS_STEP_NO_SHOW
-FAILED = courier_pb.PROGRESS_STEP_FAILED
-STOP_DISTANCE = transparency_pb.PLAUSIBILITY_CHECK_STOP_DISTANCE
-SPEED = transparency_pb.PLAUSIBILITY_CHECK_SPEED
-RIDER_ON_BOARD = transparency_pb.PLAUSIBILITY_CHECK_RIDER_ON_BOARD
-INTERRUPTED_JOB = transparency_pb.PLAUSIBILITY_CHECK_INTERRUPTED_JOB
+ARRIVED = pb.PROGRESS_STEP_ARRIVED
+PICKED_UP = pb.PROGRESS_STEP_PICKED_UP
+COMPLETED = pb.PROGRESS_STEP_COMPLETED
+NO_SHOW = pb.PROGRESS_STEP_NO_SHOW
+FAILED = pb.PROGRESS_STEP_FAILED
+STOP_DISTANCE = pb.PLAUSIBILITY_CHECK_STOP_DISTANCE
+SPEED = pb.PLAUSIBILITY_CHECK_SPEED
+RIDER_ON_BOARD = pb.PLAUSIBILITY_CHECK_RIDER_ON_BOARD
+INTERRUPTED_JOB = pb.PLAUSIBILITY_CHECK_INTERRUPTED_JOB
 
 _STEP_TEXTS = require_exhaustive(
     {
         ARRIVED: N_("arrived at the pickup"),
         PICKED_UP: N_("picked up"),
-        courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF: N_("arrived at the drop-off"),
+        pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF: N_("arrived at the drop-off"),
         NO_SHOW: N_("a no-show"),
         COMPLETED: N_("completed"),
-        courier_pb.PROGRESS_STEP_RETURN: N_("returning"),
+        pb.PROGRESS_STEP_RETURN: N_("returning"),
     },
-    get_enum_numbers(courier_pb.ProgressStep),
+    get_enum_numbers(pb.ProgressStep),
     "words for reported steps",
-    without={FAILED, courier_pb.PROGRESS_STEP_TRY_AGAIN},
+    without={FAILED, pb.PROGRESS_STEP_TRY_AGAIN},
 )
 _FACT_TEXTS = require_exhaustive(
     {
@@ -59,54 +56,42 @@ _FACT_TEXTS = require_exhaustive(
         SPEED: N_(
             "the pickup was reported only {elapsed} earlier and is {far} away (the limit for that time is {most})"
         ),
-        transparency_pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS: N_("GPS data doesn't confirm {far} of the trip"),
-        transparency_pb.PLAUSIBILITY_CHECK_ODOMETER: N_(
-            "GPS data doesn't show enough distance and time to support this pay"
-        ),
-        transparency_pb.PLAUSIBILITY_CHECK_TRIP_LENGTH: N_(
-            "the stops are too close together for GPS to confirm the trip"
-        ),
-        transparency_pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS: N_("GPS data doesn't show any travel towards the pickup"),
-        transparency_pb.PLAUSIBILITY_CHECK_WAITING: N_(
+        pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS: N_("GPS data doesn't confirm {far} of the trip"),
+        pb.PLAUSIBILITY_CHECK_ODOMETER: N_("GPS data doesn't show enough distance and time to support this pay"),
+        pb.PLAUSIBILITY_CHECK_TRIP_LENGTH: N_("the stops are too close together for GPS to confirm the trip"),
+        pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS: N_("GPS data doesn't show any travel towards the pickup"),
+        pb.PLAUSIBILITY_CHECK_WAITING: N_(
             "the phone was away from the stop for {elapsed} of the reported waiting time"
         ),
-        transparency_pb.PLAUSIBILITY_CHECK_DURATION: N_("the job ran {elapsed} over the normal time limit"),
-        transparency_pb.PLAUSIBILITY_CHECK_ORDERED_TIME: N_("the job ended {elapsed} before the booked time was up"),
-        transparency_pb.PLAUSIBILITY_CHECK_LATE_REPORT: N_(
-            "{elapsed} of the trip is based only on a pickup that was reported late"
-        ),
-        transparency_pb.PLAUSIBILITY_CHECK_LATE_EXPENSE: N_(
-            "GPS data doesn't confirm the job this expense was added to"
-        ),
+        pb.PLAUSIBILITY_CHECK_DURATION: N_("the job ran {elapsed} over the normal time limit"),
+        pb.PLAUSIBILITY_CHECK_ORDERED_TIME: N_("the job ended {elapsed} before the booked time was up"),
+        pb.PLAUSIBILITY_CHECK_LATE_REPORT: N_("{elapsed} of the trip is based only on a pickup that was reported late"),
+        pb.PLAUSIBILITY_CHECK_LATE_EXPENSE: N_("GPS data doesn't confirm the job this expense was added to"),
         INTERRUPTED_JOB: N_(
             "the courier lost the job while their phone was unreachable, and it can't be given back (agreed pay: {pay})"
         ),
-        transparency_pb.PLAUSIBILITY_CHECK_FOLLOW_UP: N_(
-            "GPS data doesn't confirm the full second attempt or return trip"
-        ),
-        transparency_pb.PLAUSIBILITY_CHECK_METER: N_("the metered fare is more than 20% above the estimate"),
-        transparency_pb.PLAUSIBILITY_CHECK_RETURN_PLACE: N_("the chosen address is {far} from the pickup"),
+        pb.PLAUSIBILITY_CHECK_FOLLOW_UP: N_("GPS data doesn't confirm the full second attempt or return trip"),
+        pb.PLAUSIBILITY_CHECK_METER: N_("the metered fare is more than 20% above the estimate"),
+        pb.PLAUSIBILITY_CHECK_RETURN_PLACE: N_("the chosen address is {far} from the pickup"),
         RIDER_ON_BOARD: N_("the previous rider was still on board"),
-        transparency_pb.PLAUSIBILITY_CHECK_ONLINE_TIME: N_(
+        pb.PLAUSIBILITY_CHECK_ONLINE_TIME: N_(
             "{elapsed} of the shift was spent outside the service area, with no room for a job, or out of contact"
         ),
-        transparency_pb.PLAUSIBILITY_CHECK_ENGAGED_TIME: N_(
-            "GPS data doesn't confirm {elapsed} of the time spent on jobs"
-        ),
+        pb.PLAUSIBILITY_CHECK_ENGAGED_TIME: N_("GPS data doesn't confirm {elapsed} of the time spent on jobs"),
     },
-    get_enum_numbers(transparency_pb.PlausibilityCheck),
+    get_enum_numbers(pb.PlausibilityCheck),
     "words for implausible facts",
 )
 
 
 def find_implausible_facts(
     state: MarketState,
-    job: job_pb.Job,
-    step: courier_pb.ProgressStep.ValueType,
+    job: pb.Job,
+    step: pb.ProgressStep.ValueType,
     visit: Visit,
     update: commands.PositionUpdate | None,
     at_us: int,
-) -> list[transparency_pb.ImplausibleFact]:
+) -> list[pb.ImplausibleFact]:
     """Return an ImplausibleFact for each plausibility check that a stop report fails.
 
     Args:
@@ -119,7 +104,7 @@ def find_implausible_facts(
     """
     violations = []
     if step == PICKED_UP and would_pool_next_ride(state, job):
-        violations.append(transparency_pb.ImplausibleFact(check=RIDER_ON_BOARD))
+        violations.append(pb.ImplausibleFact(check=RIDER_ON_BOARD))
 
     bounds = state.job_rules.plausibility
     if bounds is None or step not in lifecycle.PROGRESS_STEPS:
@@ -141,21 +126,21 @@ def find_implausible_facts(
     return violations
 
 
-def find_implausible_return(job: job_pb.Job, choice: courier_pb.Progress) -> list[transparency_pb.ImplausibleFact]:
+def find_implausible_return(job: pb.Job, choice: pb.Progress) -> list[pb.ImplausibleFact]:
     """Return an ImplausibleFact if a courier redirects a return away from the sender, regardless of the policy."""
-    if choice.step != courier_pb.PROGRESS_STEP_RETURN or not choice.HasField("place"):
+    if choice.step != pb.PROGRESS_STEP_RETURN or not choice.HasField("place"):
         return []
 
     metres = scalar_great_circle_m(*to_point(job.stops[FIRST].place.position), *to_point(choice.place.position))
     if metres > SAME_PLACE_M:
-        check = transparency_pb.PLAUSIBILITY_CHECK_RETURN_PLACE
-        return [transparency_pb.ImplausibleFact(check=check, metres=metres, most_metres=SAME_PLACE_M)]
+        check = pb.PLAUSIBILITY_CHECK_RETURN_PLACE
+        return [pb.ImplausibleFact(check=check, metres=metres, most_metres=SAME_PLACE_M)]
     return []
 
 
 def _check_reach(
-    check: transparency_pb.PlausibilityCheck.ValueType, bounds: Plausibility, start: Point, end: Point, elapsed_us: int
-) -> list[transparency_pb.ImplausibleFact]:
+    check: pb.PlausibilityCheck.ValueType, bounds: Plausibility, start: Point, end: Point, elapsed_us: int
+) -> list[pb.ImplausibleFact]:
     """Return one ImplausibleFact if ``end`` is too far from ``start`` for the elapsed time, otherwise an empty list."""
     # Speed is measured between two reports, and either may be made some distance from its stop.
     inexact_ends = 2 if check == SPEED else 1
@@ -163,18 +148,14 @@ def _check_reach(
     max_metres = inexact_ends * bounds.stop_distance_metres + bounds.max_speed_mps * elapsed_us / SECOND
 
     if metres > max_metres:
-        return [
-            transparency_pb.ImplausibleFact(
-                check=check, metres=metres, elapsed=duration(elapsed_us), most_metres=max_metres
-            )
-        ]
+        return [pb.ImplausibleFact(check=check, metres=metres, elapsed=duration(elapsed_us), most_metres=max_metres)]
     return []
 
 
 # --- Flags
 
 
-def flag_progress(state: MarketState, flag: transparency_pb.ProgressFlag, now_us: int, drafts: Drafts) -> None:
+def flag_progress(state: MarketState, flag: pb.ProgressFlag, now_us: int, drafts: Drafts) -> None:
     """Flag a report and attach the flag to a review.
 
     If the courier already has an open review of flags, the flag is appended to it until its statement is full.
@@ -187,7 +168,7 @@ def flag_progress(state: MarketState, flag: transparency_pb.ProgressFlag, now_us
 
     body.review_id = review.review_id
     drafts.add(
-        review_statement_added=events_pb.ReviewStatementAdded(
+        review_statement_added=pb.ReviewStatementAdded(
             review_id=review.review_id,
             person_id=flag.courier_id,
             statement=flag_review.statement,
@@ -196,28 +177,24 @@ def flag_progress(state: MarketState, flag: transparency_pb.ProgressFlag, now_us
     )
 
 
-def draft_flag(
-    state: MarketState, flag: transparency_pb.ProgressFlag, drafts: Drafts
-) -> tuple[events_pb.ProgressFlagged, transparency_pb.Review]:
+def draft_flag(state: MarketState, flag: pb.ProgressFlag, drafts: Drafts) -> tuple[pb.ProgressFlagged, pb.Review]:
     """Draft a flag. Return its event, with ``review_id`` still unset, and a review that the caller may open."""
-    event = drafts.add(progress_flagged=events_pb.ProgressFlagged(flag=flag))
+    event = drafts.add(progress_flagged=pb.ProgressFlagged(flag=flag))
     body = event.progress_flagged
     body.flag.policy_version = state.policy.version
     body.decision_id = drafts.new_id("flag", event)
 
-    return body, transparency_pb.Review(
-        kind=transparency_pb.REVIEW_KIND_PROGRESS,
+    return body, pb.Review(
+        kind=pb.REVIEW_KIND_PROGRESS,
         subject_id=flag.courier_id,
         decision_id=body.decision_id,
-        decision_kind=transparency_pb.DECISION_KIND_FLAG,
+        decision_kind=pb.DECISION_KIND_FLAG,
         job_id=flag.job_id,
         statement=describe_flag(flag),
     )
 
 
-def find_flag_review(
-    state: MarketState, courier_id: str, decision: transparency_pb.Decision
-) -> transparency_pb.Review | None:
+def find_flag_review(state: MarketState, courier_id: str, decision: pb.Decision) -> pb.Review | None:
     """Return the open review that covers a flag, or None."""
     for review in _list_flag_reviews(state, courier_id):
         if review.decision_id == decision.decision_id:
@@ -228,31 +205,27 @@ def find_flag_review(
     return _find_shared_review(state, courier_id)
 
 
-def _find_shared_review(state: MarketState, courier_id: str) -> transparency_pb.Review | None:
+def _find_shared_review(state: MarketState, courier_id: str) -> pb.Review | None:
     """Return the open review shared by all of a courier's flags that do not involve held money, or None."""
     return next((review for review in _list_flag_reviews(state, courier_id) if not holds_money(review)), None)
 
 
-def _list_flag_reviews(state: MarketState, courier_id: str) -> list[transparency_pb.Review]:
+def _list_flag_reviews(state: MarketState, courier_id: str) -> list[pb.Review]:
     """Return the open reviews of a courier's flags, newest first."""
     reviews = reversed(state.reviews.open.values())
-    return [
-        review
-        for review in reviews
-        if review.kind == transparency_pb.REVIEW_KIND_PROGRESS and review.subject_id == courier_id
-    ]
+    return [review for review in reviews if review.kind == pb.REVIEW_KIND_PROGRESS and review.subject_id == courier_id]
 
 
-def _is_hold(flag: transparency_pb.ProgressFlag) -> bool:
+def _is_hold(flag: pb.ProgressFlag) -> bool:
     """Return whether a flag concerns held money. Such flags have no reported step."""
     return flag.step not in _STEP_TEXTS
 
 
-def _is_interrupted(flag: transparency_pb.ProgressFlag) -> bool:
+def _is_interrupted(flag: pb.ProgressFlag) -> bool:
     return any(fact.check == INTERRUPTED_JOB for fact in flag.facts)
 
 
-def describe_flag(flag: transparency_pb.ProgressFlag, language: Language = ENGLISH, job: str = "") -> str:
+def describe_flag(flag: pb.ProgressFlag, language: Language = ENGLISH, job: str = "") -> str:
     """Describe a flag for the courier and the reviewer. ``job`` is an optional label that replaces the job ID."""
     job = job or flag.job_id
     reasons = language.gettext(", and ").join(_describe_fact(fact, language) for fact in flag.facts)
@@ -277,7 +250,7 @@ def describe_flag(flag: transparency_pb.ProgressFlag, language: Language = ENGLI
     return language.gettext(message, stop=flag.stop, job=job, step=language.gettext(step), reasons=reasons)
 
 
-def describe_consequence(flag: transparency_pb.ProgressFlag, language: Language = ENGLISH) -> str:
+def describe_consequence(flag: pb.ProgressFlag, language: Language = ENGLISH) -> str:
     """Return a message that explains the flag's consequences to the courier."""
     if _is_hold(flag):
         return language.gettext("A reviewer will check this and decide whether you get the money.")
@@ -286,7 +259,7 @@ def describe_consequence(flag: transparency_pb.ProgressFlag, language: Language 
     return language.gettext("A reviewer will check this. Until then, your report stands and your pay stays the same.")
 
 
-def _describe_fact(fact: transparency_pb.ImplausibleFact, language: Language) -> str:
+def _describe_fact(fact: pb.ImplausibleFact, language: Language) -> str:
     message = _FACT_TEXTS[fact.check]
     pay = ""
     if "{pay}" in message:

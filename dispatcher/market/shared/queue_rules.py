@@ -16,16 +16,13 @@ from dispatcher.market.state.zone_queue import QueuePlace, ZoneQueue
 from dispatcher.market.travel.whereabouts import Area, Whereabouts, locate
 from dispatcher.policy.defaults import QUEUE_RETURN_US
 from geo.units import from_e7_array
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from matching.problem import MISSING
 
 # A queued courier gets their turn up to this far outside the zone, to allow for GPS drift.
 QUEUE_MARGIN_M = 200.0
 # The courier keeps their place in the queue if a job ends before pickup with one of these faults.
-_FAULTS_OF_OTHERS = (job_pb.FAULT_NOBODY, job_pb.FAULT_CLIENT, job_pb.FAULT_PLATFORM)
+_FAULTS_OF_OTHERS = (pb.FAULT_NOBODY, pb.FAULT_CLIENT, pb.FAULT_PLATFORM)
 
 
 @decides(commands.ObserveQueues)
@@ -50,7 +47,7 @@ def observe(state: MarketState, request: commands.ObserveQueues, context: Contex
             changes.leave(courier_id, queued_zone, "left the zone")
 
         courier = state.couriers[courier_id]
-        if current_zone and courier.state == courier_pb.COURIER_STATE_FREE:
+        if current_zone and courier.state == pb.COURIER_STATE_FREE:
             kept = courier.kept_place
             is_back = kept.zone == current_zone and context.now_us <= timestamp_us(kept.return_by_time)
             changes.join(courier_id, current_zone, kept.ticket if is_back else 0)
@@ -58,7 +55,7 @@ def observe(state: MarketState, request: commands.ObserveQueues, context: Contex
     return ""
 
 
-def _find_demotion_reason(policy: policy_pb.QueuePolicy, place: QueuePlace) -> str:
+def _find_demotion_reason(policy: pb.QueuePolicy, place: QueuePlace) -> str:
     """Return why the policy sends a courier to the back of the queue, or an empty string if it does not."""
     if policy.no_shows and place.no_shows >= policy.no_shows:
         return "did not answer offers"
@@ -94,16 +91,16 @@ def leave_zone_queues(state: MarketState, courier_id: str, reason: str, drafts: 
         _QueueChanges(state, drafts).leave(courier_id, zone, reason)
 
 
-def start_return_time(courier: courier_pb.Courier, ending: object, now_us: int) -> None:
+def start_return_time(courier: pb.Courier, ending: object, now_us: int) -> None:
     """Set the deadline to reclaim a queue place, or forfeit it. ``ending`` is the event body that removed the job."""
-    if not isinstance(ending, events_pb.JobCancelled | events_pb.JobReleased) or ending.fault not in _FAULTS_OF_OTHERS:
+    if not isinstance(ending, pb.JobCancelled | pb.JobReleased) or ending.fault not in _FAULTS_OF_OTHERS:
         courier.ClearField("kept_place")
     elif not courier.job_ids:
         away_us = now_us - timestamp_us(courier.kept_place.leave_time)
         courier.kept_place.return_by_time.CopyFrom(timestamp(now_us + away_us + QUEUE_RETURN_US))
 
 
-def stop_return_time(courier: courier_pb.Courier, now_us: int) -> None:
+def stop_return_time(courier: pb.Courier, now_us: int) -> None:
     """Stop the clock on a kept queue place when the courier takes another job, or forfeit it if time has run out."""
     if 0 < timestamp_us(courier.kept_place.return_by_time) < now_us:
         courier.ClearField("kept_place")
@@ -126,10 +123,10 @@ class _QueueChanges:
         rank = queue.count_ahead(kept_ticket) if kept_ticket else len(queue) + self._length_changes[zone]
         self._length_changes[zone] += 1
         self._drafts.add(
-            queue_joined=events_pb.QueueJoined(courier_id=courier_id, zone=zone, rank=rank, kept_ticket=kept_ticket)
+            queue_joined=pb.QueueJoined(courier_id=courier_id, zone=zone, rank=rank, kept_ticket=kept_ticket)
         )
 
     def leave(self, courier_id: str, zone: str, reason: str) -> None:
         self._length_changes[zone] -= 1
         rank = self._state.zone_queues.by_zone[zone].rank(courier_id)
-        self._drafts.add(queue_left=events_pb.QueueLeft(courier_id=courier_id, zone=zone, rank=rank, reason=reason))
+        self._drafts.add(queue_left=pb.QueueLeft(courier_id=courier_id, zone=zone, rank=rank, reason=reason))

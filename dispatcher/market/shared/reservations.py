@@ -9,34 +9,33 @@ from dispatcher.market.job_model.stops import FIRST, due_pickup_us
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.market import MarketState
 from dispatcher.policy.defaults import default_scheduling
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
-OPEN = job_pb.RESERVATION_STATE_OPEN
-OFFERED = job_pb.RESERVATION_STATE_OFFERED
-AGREED = job_pb.RESERVATION_STATE_AGREED
-CONFIRMING = job_pb.RESERVATION_STATE_CONFIRMING
-CONFIRMED = job_pb.RESERVATION_STATE_CONFIRMED
+OPEN = pb.RESERVATION_STATE_OPEN
+OFFERED = pb.RESERVATION_STATE_OFFERED
+AGREED = pb.RESERVATION_STATE_AGREED
+CONFIRMING = pb.RESERVATION_STATE_CONFIRMING
+CONFIRMED = pb.RESERVATION_STATE_CONFIRMED
 # States in which a courier has reserved the job.
 RESERVED = frozenset({AGREED, CONFIRMING, CONFIRMED})
 
 
-def is_reserved(job: job_pb.Job) -> bool:
+def is_reserved(job: pb.Job) -> bool:
     """Return whether a courier has agreed to do a scheduled job."""
     return job.state == lifecycle.SCHEDULED and job.reservation.state in RESERVED
 
 
-def is_pinned_to_employee(state: MarketState, job: job_pb.Job) -> bool:
+def is_pinned_to_employee(state: MarketState, job: pb.Job) -> bool:
     """Return whether a job is reserved by an hourly-paid courier. Such reservations do not lapse."""
     return is_reserved(job) and state.will_be_hourly(job.reservation.courier_id)
 
 
-def is_immediate(state: MarketState, job: job_pb.Job) -> bool:
+def is_immediate(state: MarketState, job: pb.Job) -> bool:
     """Return whether a job has already fallen due and been queued. If reserved, it starts once its courier is free."""
     return timestamp_us(job.queue_time) >= state.queue_time_us(job)
 
 
-def get_scheduling_policy(state: MarketState, job: job_pb.Job) -> policy_pb.SchedulingPolicy:
+def get_scheduling_policy(state: MarketState, job: pb.Job) -> pb.SchedulingPolicy:
     """Return a job's scheduling settings, taken from the latest policy that enables advance offers.
 
     This way, a reservation and its open offer keep their deadlines if a later policy disables advance offers.
@@ -46,19 +45,19 @@ def get_scheduling_policy(state: MarketState, job: job_pb.Job) -> policy_pb.Sche
     return scheduling if scheduling.HasField("confirm_before") else default_scheduling()
 
 
-def overdue_us(state: MarketState, job: job_pb.Job) -> int:
+def overdue_us(state: MarketState, job: pb.Job) -> int:
     """Return the market time after which a reserved job's pickup is overdue."""
     latest_us = max(due_pickup_us(job), can_wait_until_us(job, state.job_rules, state.visits[job.job_id]))
     return latest_us + duration_us(get_scheduling_policy(state, job).slack)
 
 
-def last_offer_us(policy: policy_pb.Policy, job: job_pb.Job) -> int:
+def last_offer_us(policy: pb.Policy, job: pb.Job) -> int:
     """Return the market time after which a scheduled job is no longer offered in advance."""
     scheduling = policy.matching.scheduling
     return due_pickup_us(job) - duration_us(scheduling.confirm_before) - duration_us(scheduling.time_to_answer)
 
 
-def compute_next_search_us(policy: policy_pb.Policy, job: job_pb.Job, now_us: int) -> int | None:
+def compute_next_search_us(policy: pb.Policy, job: pb.Job, now_us: int) -> int | None:
     """Return when the market will next search for a courier for an unreserved scheduled job.
 
     Return None if there will be no search before the job is queued at the policy's lead time.
@@ -70,7 +69,7 @@ def compute_next_search_us(policy: policy_pb.Policy, job: job_pb.Job, now_us: in
     return None
 
 
-def list_reserved_jobs(state: MarketState, courier_id: str) -> list[job_pb.Job]:
+def list_reserved_jobs(state: MarketState, courier_id: str) -> list[pb.Job]:
     """Return the scheduled jobs that a courier has reserved, sorted by pickup time."""
     jobs = (state.jobs[job_id] for job_id in state.reserved.get(courier_id, ()))
     return sorted(jobs, key=lambda job: (due_pickup_us(job), job.job_id))
@@ -79,7 +78,7 @@ def list_reserved_jobs(state: MarketState, courier_id: str) -> list[job_pb.Job]:
 # --- State updates, used when applying events and loading snapshots
 
 
-def schedule_next_decision(state: MarketState, job: job_pb.Job, at_us: int | None) -> None:
+def schedule_next_decision(state: MarketState, job: pb.Job, at_us: int | None) -> None:
     """Schedule a job's next reservation decision for market time ``at_us``, or cancel it if that is None."""
     if at_us is None:
         job.reservation.ClearField("next_time")
@@ -89,13 +88,13 @@ def schedule_next_decision(state: MarketState, job: job_pb.Job, at_us: int | Non
     state.due.push(at_us, Due.RESERVATION, job.job_id)
 
 
-def hold(state: MarketState, job: job_pb.Job) -> None:
+def hold(state: MarketState, job: pb.Job) -> None:
     """Add a job to its courier's reservations."""
     state.reserved.setdefault(job.reservation.courier_id, {})[job.job_id] = None
     update_reserved_columns(state, job.reservation.courier_id)
 
 
-def reopen(state: MarketState, job: job_pb.Job) -> None:
+def reopen(state: MarketState, job: pb.Job) -> None:
     """Resume the search for a courier after a scheduled job's offer or reservation has ended."""
     drop(state, job)
     job.reservation.state = OPEN
@@ -103,7 +102,7 @@ def reopen(state: MarketState, job: job_pb.Job) -> None:
     state.due.push(state.queue_time_us(job), Due.QUEUE, job.job_id)
 
 
-def reschedule(state: MarketState, job: job_pb.Job) -> None:
+def reschedule(state: MarketState, job: pb.Job) -> None:
     """Reschedule a job that is neither reserved nor offered, after its pickup time or the policy has changed."""
     if compute_next_search_us(state.policy, job, state.time_us) is None:
         drop(state, job)
@@ -112,7 +111,7 @@ def reschedule(state: MarketState, job: job_pb.Job) -> None:
         reopen(state, job)
 
 
-def drop(state: MarketState, job: job_pb.Job) -> None:
+def drop(state: MarketState, job: pb.Job) -> None:
     """Remove a job's reservation or its open reservation offer."""
     if not job.HasField("reservation"):
         return

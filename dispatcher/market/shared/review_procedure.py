@@ -12,8 +12,7 @@ from dispatcher.languages import N_
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.pricing.tariffs import BASIS_POINTS
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 
 # --- Opinions and parties
 
@@ -22,32 +21,32 @@ MAX_OPINIONS = 3
 MAX_STATEMENT_CHARS = 20_000
 
 
-def count_needed_opinions(initial_count: int, opinions: Sequence[transparency_pb.ReviewOpinion]) -> int:
+def count_needed_opinions(initial_count: int, opinions: Sequence[pb.ReviewOpinion]) -> int:
     """Return how many opinions a review needs: ``initial_count``, or three if the opinions so far disagree."""
     differ = len({(opinion.outcome, opinion.level) for opinion in opinions}) > 1
     return MAX_OPINIONS if differ else initial_count
 
 
-def fits_statement(review: transparency_pb.Review, statement: str) -> bool:
+def fits_statement(review: pb.Review, statement: str) -> bool:
     """Return whether a statement can be appended to a review without exceeding the length limit."""
     return len(review.statement) + len(statement) <= MAX_STATEMENT_CHARS
 
 
-def holds_money(review: transparency_pb.Review) -> bool:
+def holds_money(review: pb.Review) -> bool:
     """Return whether a review concerns held money."""
     return bool(review.held_pay or review.held_charges)
 
 
-def describe_review_kind(review: transparency_pb.Review) -> str:
+def describe_review_kind(review: pb.Review) -> str:
     """Return a short label for what a review is about."""
     if not holds_money(review):
-        return format_choice(transparency_pb.ReviewKind, review.kind)
-    if review.kind == transparency_pb.REVIEW_KIND_CONTEST:
+        return format_choice(pb.ReviewKind, review.kind)
+    if review.kind == pb.REVIEW_KIND_CONTEST:
         return N_("appeal against a denied payment")
     return N_("payment on hold")
 
 
-def find_parties(state: MarketState, review: transparency_pb.Review, named_ids: Iterable[str] = ()) -> set[str]:
+def find_parties(state: MarketState, review: pb.Review, named_ids: Iterable[str] = ()) -> set[str]:
     """Return the IDs of the parties to a new review, that is, the people with a conflict of interest.
 
     These are the people in the review's fields and in ``named_ids``. If the review concerns a job that is still in
@@ -62,7 +61,7 @@ def find_parties(state: MarketState, review: transparency_pb.Review, named_ids: 
     return {*iter_person_ids(review), *named_ids, *job_people} - {""}
 
 
-def is_party(state: MarketState, review: transparency_pb.Review, person_id: str, job_ids: Collection[str]) -> bool:
+def is_party(state: MarketState, review: pb.Review, person_id: str, job_ids: Collection[str]) -> bool:
     """Return whether a person was involved when the review was opened, or has become involved since.
 
     ``job_ids`` is the result of ``find_involved_jobs`` for the person.
@@ -110,8 +109,8 @@ def _iter_offers(state: MarketState) -> Iterator[tuple[str, Sequence[str]]]:
 
 
 def open_review(
-    state: MarketState, drafts: Drafts, now_us: int, review: transparency_pb.Review, named_ids: Iterable[str] = ()
-) -> transparency_pb.Review:
+    state: MarketState, drafts: Drafts, now_us: int, review: pb.Review, named_ids: Iterable[str] = ()
+) -> pb.Review:
     """Draft a new review and return it.
 
     Args:
@@ -122,7 +121,7 @@ def open_review(
         named_ids: The IDs of the people mentioned in the contested decision.
     """
     party_ids = sorted(find_parties(state, review, named_ids))
-    event = drafts.add(review_opened=events_pb.ReviewOpened(review=review, party_ids=party_ids))
+    event = drafts.add(review_opened=pb.ReviewOpened(review=review, party_ids=party_ids))
 
     new_review = event.review_opened.review
     new_review.review_id = drafts.new_id("review", event)

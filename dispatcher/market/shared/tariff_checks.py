@@ -12,16 +12,16 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.core.ids import PSEUDONYM
 from dispatcher.market.state.market import MarketState
 from geo.zones.zone_set import ZoneSet
-from gig.v1.policy_pb2 import Policy, Tariff, ZonePrice
+from gig.v1 import pb
 
 
-def check_tariff_zones(tariffs: Iterable[Tariff], zones: ZoneSet, field: str) -> None:
+def check_tariff_zones(tariffs: Iterable[pb.Tariff], zones: ZoneSet, field: str) -> None:
     """Raise InvalidField if any tariff in ``field`` refers to an unknown zone."""
     for path, name in _find_unknown_zones(tariffs, zones):
         raise InvalidField(field + path, f"there is no zone {name!r}: publish the zone first", "UNKNOWN_ZONE")
 
 
-def check_policy_zones(policy: Policy, zones: ZoneSet) -> None:
+def check_policy_zones(policy: pb.Policy, zones: ZoneSet) -> None:
     """Raise InvalidField if a policy's fare or pay tariffs refer to an unknown zone."""
     check_tariff_zones(policy.fares, zones, "policy.fares")
     check_tariff_zones(policy.pays, zones, "policy.pays")
@@ -35,7 +35,7 @@ def check_priced_zones_stay(state: MarketState, zones: ZoneSet) -> None:
             raise InvalidField("geojson", text, "ZONE_HAS_PRICE")
 
 
-def describe_hidden_zone_prices(policy: Policy, zones: ZoneSet) -> list[str]:
+def describe_hidden_zone_prices(policy: pb.Policy, zones: ZoneSet) -> list[str]:
     """Return a warning for each zone price that never applies, because an earlier row matches all of its trips."""
 
     @cache
@@ -60,11 +60,11 @@ def describe_hidden_zone_prices(policy: Policy, zones: ZoneSet) -> list[str]:
     return warnings
 
 
-def _name_row(row: ZonePrice) -> str:
+def _name_row(row: pb.ZonePrice) -> str:
     return f"from {row.from_zone or 'anywhere'} to {row.to_zone or 'anywhere'}"
 
 
-def _iter_current_tariffs(state: MarketState) -> Iterator[tuple[str, Iterable[Tariff]]]:
+def _iter_current_tariffs(state: MarketState) -> Iterator[tuple[str, Iterable[pb.Tariff]]]:
     """Yield ``(owner, tariffs)`` for the current policy, any announced policy and each client with custom fares."""
     yield "the policy", [*state.policy.fares, *state.policy.pays]
     if state.policy_history.announced is not None:
@@ -80,7 +80,7 @@ def _iter_current_tariffs(state: MarketState) -> Iterator[tuple[str, Iterable[Ta
             yield f"the tariff of {name or client_id}", versions[-1].fares
 
 
-def _find_unknown_zones(tariffs: Iterable[Tariff], zones: ZoneSet) -> Iterator[tuple[str, str]]:
+def _find_unknown_zones(tariffs: Iterable[pb.Tariff], zones: ZoneSet) -> Iterator[tuple[str, str]]:
     """Yield the field path and name of each referenced zone that is missing from ``zones``."""
     zone_names = {"", *(zone.name for zone in zones.zones)}
     for tariff_index, tariff in enumerate(tariffs):

@@ -23,23 +23,14 @@ from dispatcher.market.travel.estimates import learn_arrival, track_arrival
 from dispatcher.pricing.floors import ONLINE, find_pay_period
 from dispatcher.pricing.tariffs import saturate
 from geo.units import Point
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
-Event = events_pb.Event
+Event = pb.Event
 # Events that remove a job from its courier.
-Ending = (
-    events_pb.JobCompleted
-    | events_pb.JobFailed
-    | events_pb.JobReleased
-    | events_pb.JobCancelled
-    | events_pb.JobHandedOver
-)
+Ending = pb.JobCompleted | pb.JobFailed | pb.JobReleased | pb.JobCancelled | pb.JobHandedOver
 
 
-def enter_job(state: MarketState, event: Event, record: job_pb.Job) -> job_pb.Job:
+def enter_job(state: MarketState, event: Event, record: pb.Job) -> pb.Job:
     """Store and return a copy of a job record, replacing any existing record."""
     job = copy_message(record)
     job.sequence = event.sequence
@@ -49,7 +40,7 @@ def enter_job(state: MarketState, event: Event, record: job_pb.Job) -> job_pb.Jo
     return job
 
 
-def get_job_for_update(state: MarketState, job_id: str, event: Event) -> job_pb.Job:
+def get_job_for_update(state: MarketState, job_id: str, event: Event) -> pb.Job:
     """Return a job for an event to modify, after stamping it with the event's sequence number."""
     job = state.jobs[job_id]
     job.sequence = event.sequence
@@ -57,7 +48,7 @@ def get_job_for_update(state: MarketState, job_id: str, event: Event) -> job_pb.
     return job
 
 
-def enqueue(state: MarketState, job: job_pb.Job, event: Event) -> None:
+def enqueue(state: MarketState, job: pb.Job, event: Event) -> None:
     """Add a job to the queue, for the first time or after a courier gave it up."""
     pickup = state.visits[job.job_id][FIRST].point
     if not job.HasField("queue_time"):
@@ -73,7 +64,7 @@ def enqueue(state: MarketState, job: job_pb.Job, event: Event) -> None:
     return_to_queue(state, job)
 
 
-def return_to_queue(state: MarketState, job: job_pb.Job) -> None:
+def return_to_queue(state: MarketState, job: pb.Job) -> None:
     """Requeue a job without resetting its wait time. A job that was offered in advance goes back to being scheduled."""
     job.state = lifecycle.QUEUED if job.queue_time.seconds else lifecycle.SCHEDULED
     reservations.drop(state, job)
@@ -96,11 +87,11 @@ def end_job(
     state: MarketState,
     event: Event,
     job_id: str,
-    end_state: job_pb.JobState.ValueType,
-    actor: job_pb.Actor.ValueType,
+    end_state: pb.JobState.ValueType,
+    actor: pb.Actor.ValueType,
     reason: str,
     body: Ending | None = None,
-) -> job_pb.Job:
+) -> pb.Job:
     """End a job and return it. Pass the event's ``body`` if a courier may have reported the step late."""
     job = get_job_for_update(state, job_id, event)
     job.state = end_state
@@ -112,9 +103,9 @@ def end_job(
         place = locate_pickup(state.zones, state.visits[job_id][FIRST].point)
         state.learned.demand.cancel(timestamp_us(job.queue_time), state.time_zone, place, state.time_us)
     reservations.drop(state, job)
-    if job.series_id and end_state == job_pb.JOB_STATE_CANCELLED:
+    if job.series_id and end_state == pb.JOB_STATE_CANCELLED:
         state.series.note_cancellation(job.series_id, job_id)
-    if actor == job_pb.ACTOR_OPERATOR:
+    if actor == pb.ACTOR_OPERATOR:
         drop_change(job, "an operator has ended the job")
     else:
         drop_change(job, "the job has ended")
@@ -140,9 +131,9 @@ def end_job(
     return job
 
 
-def end_keeping(job: job_pb.Job, at_us: int) -> None:
+def end_keeping(job: pb.Job, at_us: int) -> None:
     """Record that a job's goods are no longer being kept between shifts."""
-    job.kept.CopyFrom(job_pb.KeptGoods(earlier=duration(compute_kept_us(job, at_us))))
+    job.kept.CopyFrom(pb.KeptGoods(earlier=duration(compute_kept_us(job, at_us))))
 
 
 def note_setback(
@@ -161,18 +152,18 @@ def note_setback(
     ride at the platform's expense. A setback without a courier represents an expired booking.
     """
     state.incidents.setbacks.pop(job_id, None)
-    state.incidents.setbacks[job_id] = events_pb.StopReported(
+    state.incidents.setbacks[job_id] = pb.StopReported(
         job_id=job_id,
         courier_id=courier_id,
         reason=reason,
         nobody_there=nobody_there,
-        step=courier_pb.PROGRESS_STEP_FAILED if has_goods or is_failed_ride else None,
+        step=pb.PROGRESS_STEP_FAILED if has_goods or is_failed_ride else None,
         purpose=DROPOFF if is_failed_ride else None,
-        occurred=events_pb.Occurred(time=timestamp(state.time_us)),
+        occurred=pb.Occurred(time=timestamp(state.time_us)),
     )
 
 
-def refresh_courier(state: MarketState, courier: courier_pb.Courier, at_us: int | None = None) -> None:
+def refresh_courier(state: MarketState, courier: pb.Courier, at_us: int | None = None) -> None:
     """Update a courier's state and columns to match their jobs in progress and open offer.
 
     If one of their jobs made progress, pass that time as ``at_us`` to advance the clock to it. Otherwise the clock only
@@ -180,7 +171,7 @@ def refresh_courier(state: MarketState, courier: courier_pb.Courier, at_us: int 
     """
     courier_id = courier.courier_id
     old_state = courier.state
-    if old_state != courier_pb.COURIER_STATE_OFFLINE:
+    if old_state != pb.COURIER_STATE_OFFLINE:
         new_state = _derive_courier_state(state, courier)
         courier.state = new_state
         if at_us is not None:
@@ -188,34 +179,32 @@ def refresh_courier(state: MarketState, courier: courier_pb.Courier, at_us: int 
         elif PHASE_BY_STATE.get(new_state) != PHASE_BY_STATE.get(old_state):
             state.clocks[courier_id].advance(old_state, state.time_us)
 
-    if courier_id in state.silent and courier.state != courier_pb.COURIER_STATE_WITH_JOB:
+    if courier_id in state.silent and courier.state != pb.COURIER_STATE_WITH_JOB:
         end_silence(state, courier)
     state.columns.refresh(state.courier_index[courier_id], courier)
 
 
-def end_silence(state: MarketState, courier: courier_pb.Courier) -> None:
+def end_silence(state: MarketState, courier: pb.Courier) -> None:
     """Stop treating the courier's phone as silent."""
     courier.ClearField("silent_since")
     state.silent.pop(courier.courier_id, None)
 
 
-def _derive_courier_state(state: MarketState, courier: courier_pb.Courier) -> courier_pb.CourierState.ValueType:
+def _derive_courier_state(state: MarketState, courier: pb.Courier) -> pb.CourierState.ValueType:
     """Derive an online courier's state from their jobs in progress and open offer."""
     job_states = [state.jobs[job_id].state for job_id in courier.job_ids[:]]  # iterating over a slice is faster
     if lifecycle.PICKED_UP in job_states:
-        return courier_pb.COURIER_STATE_WITH_JOB
+        return pb.COURIER_STATE_WITH_JOB
     if lifecycle.AT_PICKUP in job_states:
-        return courier_pb.COURIER_STATE_AT_PICKUP
+        return pb.COURIER_STATE_AT_PICKUP
     if job_states:
-        return courier_pb.COURIER_STATE_TO_PICKUP
+        return pb.COURIER_STATE_TO_PICKUP
     if courier.offer_id:
-        return courier_pb.COURIER_STATE_OFFERED
-    return courier_pb.COURIER_STATE_FREE
+        return pb.COURIER_STATE_OFFERED
+    return pb.COURIER_STATE_FREE
 
 
-def move_courier(
-    state: MarketState, event: Event, job: job_pb.Job, position: Point, at_us: int, leaves_us: int
-) -> None:
+def move_courier(state: MarketState, event: Event, job: pb.Job, position: Point, at_us: int, leaves_us: int) -> None:
     """Move a job's courier to ``position``, arriving at ``at_us`` and leaving at ``leaves_us`` (market times)."""
     courier = state.couriers[job.courier_id]
     if courier.hourly_wage:
@@ -228,7 +217,7 @@ def move_courier(
     refresh_courier(state, courier, at_us)
 
 
-def update_plan_columns(state: MarketState, courier: courier_pb.Courier) -> None:
+def update_plan_columns(state: MarketState, courier: pb.Courier) -> None:
     """Update the columns that depend on a courier's plan."""
     number = state.courier_index[courier.courier_id]
     if state.job_rules.shares_en_route or state.learned.delays.stops:
@@ -264,36 +253,36 @@ def remove_from_courier(
         start_return_time(courier, body, state.time_us)
     if at is not None and courier.job_ids:
         plans.update_etas(state, courier, at, at_us)
-    if not courier.job_ids and courier.state != courier_pb.COURIER_STATE_OFFLINE:
+    if not courier.job_ids and courier.state != pb.COURIER_STATE_OFFLINE:
         courier.free_time.CopyFrom(occurred_time(body, event.time))
         state.columns.set_free(state.courier_index[courier_id], courier)
     update_plan_columns(state, courier)
     refresh_courier(state, courier, at_us)
 
     clock = state.clocks[courier_id]
-    ended_jobs = 1 if isinstance(body, events_pb.JobCompleted | events_pb.JobFailed) else 0
+    ended_jobs = 1 if isinstance(body, pb.JobCompleted | pb.JobFailed) else 0
     state.learned.demand.add_engaged(clock.unchecked_us, ended_jobs)
     clock.end_job(body.unproven_basis_points)
 
 
-def build_stop_reports(job: job_pb.Job) -> list[events_pb.StopReport]:
+def build_stop_reports(job: pb.Job) -> list[pb.StopReport]:
     """Return a report with the step and cash amount for each stop that was served, failed or has cash recorded."""
     steps = {
-        job_pb.STOP_STATE_SERVED: courier_pb.PROGRESS_STEP_COMPLETED,
-        job_pb.STOP_STATE_FAILED: courier_pb.PROGRESS_STEP_FAILED,
+        pb.STOP_STATE_SERVED: pb.PROGRESS_STEP_COMPLETED,
+        pb.STOP_STATE_FAILED: pb.PROGRESS_STEP_FAILED,
     }
     return [
-        events_pb.StopReport(
+        pb.StopReport(
             stop=stop.stop_id,
             step=steps.get(stop.state),
-            cash=job_pb.CashTaken(minor_units=stop.cash_taken.minor_units),
+            cash=pb.CashTaken(minor_units=stop.cash_taken.minor_units),
         )
         for stop in job.stops
         if stop.state in steps or stop.HasField("cash_taken")
     ]
 
 
-def add_earnings(state: MarketState, courier_id: str, postings: types_pb.Postings, work_us: int = NEVER) -> None:
+def add_earnings(state: MarketState, courier_id: str, postings: pb.Postings, work_us: int = NEVER) -> None:
     """Add postings to a courier's earnings for the current shift and the open pay period.
 
     Pay for earlier work, done at market time ``work_us``, only counts towards a shift or period that had started then.
@@ -320,9 +309,9 @@ def open_period(state: MarketState, courier_id: str) -> None:
     push_period(state, courier_id)
 
 
-def open_online_period(state: MarketState, courier: courier_pb.Courier) -> None:
+def open_online_period(state: MarketState, courier: pb.Courier) -> None:
     """Start a pay period for an online courier, if online time counts towards the pay floor."""
-    if ONLINE in state.job_rules.period_counts and courier.state != courier_pb.COURIER_STATE_OFFLINE:
+    if ONLINE in state.job_rules.period_counts and courier.state != pb.COURIER_STATE_OFFLINE:
         open_period(state, courier.courier_id)
 
 
@@ -343,7 +332,7 @@ def exclude_courier(state: MarketState, job_id: str, courier_id: str, *, unconfi
     exclusions[courier_id] = Exclusion(exclusion.until_us, exclusion.times, unconfirmed)
 
 
-def exclude_unassigned_courier(state: MarketState, job: job_pb.Job, courier_id: str) -> None:
+def exclude_unassigned_courier(state: MarketState, job: pb.Job, courier_id: str) -> None:
     """Temporarily stop offering a job to the courier it was taken from, without counting this as a decline.
 
     For a scheduled job, the backoff starts when the job joins the queue.

@@ -19,7 +19,7 @@ from dispatcher.core.medians import estimate_survival
 from dispatcher.core.times import SECOND
 from geo.positions.cells import square_at
 from geo.units import Floats, Point
-from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import pb
 
 # The regression features are 1, trip duration and lead time (both in units of UNIT_S), and log(1 + open jobs).
 UNIT_S = 600.0
@@ -228,12 +228,12 @@ class Arrivals:
 
     # --- Snapshots
 
-    def save(self) -> snapshot_pb.Arrivals | None:
+    def save(self) -> pb.Arrivals | None:
         """Serialise the model for a snapshot, or return None if it has never tracked a job."""
         if not self.percentiles_us:
             return None
 
-        saved = snapshot_pb.Arrivals(
+        saved = pb.Arrivals(
             sums=self.sums.ravel().tolist(),
             present_weight=self.present.weight,
             present_sum_s=self.present.sum_s,
@@ -250,7 +250,7 @@ class Arrivals:
         return saved
 
     @classmethod
-    def restore(cls, saved: snapshot_pb.Arrivals) -> Arrivals:
+    def restore(cls, saved: pb.Arrivals) -> Arrivals:
         """Restore the model from a snapshot."""
         if not saved.percentiles_us:
             return cls()

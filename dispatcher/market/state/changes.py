@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 
-QUOTED = job_pb.JOB_CHANGE_STATE_QUOTED
-ASKED = job_pb.JOB_CHANGE_STATE_ASKED
-MADE = job_pb.JOB_CHANGE_STATE_MADE
-DECLINED = job_pb.JOB_CHANGE_STATE_DECLINED
-TIMED_OUT = job_pb.JOB_CHANGE_STATE_TIMED_OUT
-WITHDRAWN = job_pb.JOB_CHANGE_STATE_WITHDRAWN
+QUOTED = pb.JOB_CHANGE_STATE_QUOTED
+ASKED = pb.JOB_CHANGE_STATE_ASKED
+MADE = pb.JOB_CHANGE_STATE_MADE
+DECLINED = pb.JOB_CHANGE_STATE_DECLINED
+TIMED_OUT = pb.JOB_CHANGE_STATE_TIMED_OUT
+WITHDRAWN = pb.JOB_CHANGE_STATE_WITHDRAWN
 
 
-def close_change(change: job_pb.JobChange, state: job_pb.JobChangeState.ValueType, reason: str = "") -> None:
+def close_change(change: pb.JobChange, state: pb.JobChangeState.ValueType, reason: str = "") -> None:
     """Move a change to a final state, dropping its stops, attributes and plan but keeping the old and new terms."""
     change.state = state
     change.reason = reason
@@ -20,7 +20,7 @@ def close_change(change: job_pb.JobChange, state: job_pb.JobChangeState.ValueTyp
         change.ClearField(name)
 
 
-def drop_change(job: job_pb.Job, reason: str) -> None:
+def drop_change(job: pb.Job, reason: str) -> None:
     """Discard or withdraw a job's pending change when later events have made its quote obsolete."""
     if not job.HasField("change"):
         return
@@ -31,7 +31,7 @@ def drop_change(job: job_pb.Job, reason: str) -> None:
         close_change(job.change, WITHDRAWN, reason)
 
 
-def forget_courier(job: job_pb.Job) -> None:
+def forget_courier(job: pb.Job) -> None:
     """Remove the previous courier's ID and free text from the job's stops and its change.
 
     Erasure would miss them, because it looks up stored jobs only by their current courier.

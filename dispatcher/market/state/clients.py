@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from enum import IntEnum, auto
 
 from dispatcher.market.job_model import lifecycle
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 
 
 class Group(IntEnum):
@@ -25,19 +25,19 @@ class Group(IntEnum):
 
 
 # Job states that determine the group on their own.
-_GROUP_BY_STATE = {state: Group.ACTIVE for state in job_pb.JobState.values() if state not in lifecycle.TERMINAL} | {
+_GROUP_BY_STATE = {state: Group.ACTIVE for state in pb.JobState.values() if state not in lifecycle.TERMINAL} | {
     lifecycle.QUOTED: Group.QUOTED,
     lifecycle.SCHEDULED: Group.SCHEDULED,
     lifecycle.COMPLETED: Group.COMPLETED,
 }
 
 
-def _classify_unfinished(job: job_pb.Job) -> Group | None:
+def _classify_unfinished(job: pb.Job) -> Group | None:
     """Return the group of a job that has ended without being completed."""
-    if job.ended_by != job_pb.ACTOR_CLIENT or job.fault == job_pb.FAULT_PLATFORM or not job.HasField("place_time"):
+    if job.ended_by != pb.ACTOR_CLIENT or job.fault == pb.FAULT_PLATFORM or not job.HasField("place_time"):
         return None
 
-    in_grace = job.HasField("assign_time") and job.fault == job_pb.FAULT_NOBODY
+    in_grace = job.HasField("assign_time") and job.fault == pb.FAULT_NOBODY
     return Group.CANCELLED_IN_GRACE if in_grace else Group.CANCELLED
 
 
@@ -74,7 +74,7 @@ class ClientJobs:
         if not by_client[client_id]:
             del by_client[client_id]
 
-    def groups(self, jobs: Mapping[str, job_pb.Job]) -> Mapping[Group, Mapping[str, Collection[str]]]:
+    def groups(self, jobs: Mapping[str, pb.Job]) -> Mapping[Group, Mapping[str, Collection[str]]]:
         """Refresh the index from ``jobs``, and return the job IDs by group and client, in no particular order."""
         changed_ids = self._changed_ids
         self._changed_ids = {}

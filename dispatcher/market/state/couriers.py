@@ -20,11 +20,7 @@ from dispatcher.pricing import floors
 from dispatcher.pricing.tariffs import BASIS_POINTS, div_round_half_up, saturate
 from dispatcher.pricing.terms import QUIET_S
 from geo.units import E7, Bools, Floats, Ints, Point, round_to_grid_e7, to_e7, to_e7_array
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import people_service_pb2 as people_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.loads import AMOUNTS
 
 # --- Columns
@@ -118,7 +114,7 @@ class CourierColumns:
         while number >= self.latitude_e7.size:
             self._grow(2 * self.latitude_e7.size)
 
-    def enter(self, number: int, courier: courier_pb.Courier) -> None:
+    def enter(self, number: int, courier: pb.Courier) -> None:
         """Initialise the row for a courier who goes online or is restored from a snapshot."""
         self.grow_to(number)
         while len(self.ids) <= number:
@@ -149,26 +145,26 @@ class CourierColumns:
 
         self.refresh(number, courier)
 
-    def refresh(self, number: int, courier: courier_pb.Courier) -> None:
+    def refresh(self, number: int, courier: pb.Courier) -> None:
         """Update the columns derived from the courier's state, jobs and offer."""
-        jobs = 0 if courier.state == courier_pb.COURIER_STATE_OFFLINE else len(courier.job_ids)
+        jobs = 0 if courier.state == pb.COURIER_STATE_OFFLINE else len(courier.job_ids)
         has_offer = bool(courier.offer_id)
         is_on_break = courier.hourly_wage > 0 and courier.HasField("break_start_time")
         takes_offers = not courier.closing and not is_on_break
 
-        self.available[number] = takes_offers and courier.state == courier_pb.COURIER_STATE_FREE
+        self.available[number] = takes_offers and courier.state == pb.COURIER_STATE_FREE
         self.on_break[number] = is_on_break
         self.jobs[number] = jobs
         self.en_route[number] = takes_offers and jobs > 0 and not has_offer
         self.has_offer[number] = takes_offers and has_offer and not jobs
         self.nominal_ends_us.pop(number, None)
 
-    def set_free(self, number: int, courier: courier_pb.Courier) -> None:
+    def set_free(self, number: int, courier: pb.Courier) -> None:
         """Update the time at which the courier became free, if the record has one."""
         if courier.HasField("free_time"):
             self.free_us[number] = timestamp_us(courier.free_time)
 
-    def set_home(self, number: int, courier: courier_pb.Courier) -> None:
+    def set_home(self, number: int, courier: pb.Courier) -> None:
         """Update the courier's chosen destination, or clear it if they don't have one."""
         if courier.HasField("destination"):
             self.home_latitude[number] = to_e7(courier.destination.latitude) / E7
@@ -190,7 +186,7 @@ class CourierColumns:
         """Return where the selected couriers' plans end, in fixed-point degrees, shape (2, n), latitude first."""
         return to_e7_array(np.array([self.end_latitude[rows], self.end_longitude[rows]]))
 
-    def set_reserved(self, number: int, pickup: types_pb.Position | None, at_us: int) -> None:
+    def set_reserved(self, number: int, pickup: pb.Position | None, at_us: int) -> None:
         """Update when and where the courier's next reserved job starts. ``pickup`` is None if there is no such job."""
         self.grow_to(number)
         if pickup is None:
@@ -214,10 +210,10 @@ class CourierColumns:
         """Return a courier's last logged position."""
         return self.latitude_e7.item(number) / E7, self.longitude_e7.item(number) / E7
 
-    def last_position(self, number: int) -> types_pb.Position:
+    def last_position(self, number: int) -> pb.Position:
         """Return ``last_point`` as a Position message."""
         latitude, longitude = self.last_point(number)
-        return types_pb.Position(latitude=latitude, longitude=longitude)
+        return pb.Position(latitude=latitude, longitude=longitude)
 
     def positions_with(self, delta: PositionDelta) -> tuple[Ints, Ints]:
         """Return fixed-point latitudes and longitudes by courier number, with live positions overriding logged ones."""
@@ -227,7 +223,7 @@ class CourierColumns:
         longitude[delta.numbers] = delta.longitude_e7
         return latitude, longitude
 
-    def decode_delta(self, body: events_pb.RoundSettled) -> PositionDelta:
+    def decode_delta(self, body: pb.RoundSettled) -> PositionDelta:
         """Return the live positions that a round used. The columns must be unchanged since the round started."""
         numbers = decode_moved_numbers(body)
         latitude, longitude = decode_moves_e7(body)
@@ -238,7 +234,7 @@ class CourierColumns:
             in_ms=np.array(body.moved_in_ms, np.int64) if body.moved_in_ms else None,
         )
 
-    def move(self, body: events_pb.RoundSettled) -> None:
+    def move(self, body: pb.RoundSettled) -> None:
         """Apply the position changes recorded in a round's event."""
         if not body.moved_number_deltas:
             return
@@ -284,15 +280,15 @@ WITH_JOB = 3  # P3
 
 PHASE_BY_STATE = require_exhaustive(
     {
-        courier_pb.COURIER_STATE_FREE: WAITING,
-        courier_pb.COURIER_STATE_OFFERED: WAITING,
-        courier_pb.COURIER_STATE_TO_PICKUP: TO_PICKUP,
-        courier_pb.COURIER_STATE_AT_PICKUP: AT_PICKUP,
-        courier_pb.COURIER_STATE_WITH_JOB: WITH_JOB,
+        pb.COURIER_STATE_FREE: WAITING,
+        pb.COURIER_STATE_OFFERED: WAITING,
+        pb.COURIER_STATE_TO_PICKUP: TO_PICKUP,
+        pb.COURIER_STATE_AT_PICKUP: AT_PICKUP,
+        pb.COURIER_STATE_WITH_JOB: WITH_JOB,
     },
-    get_enum_numbers(courier_pb.CourierState),
+    get_enum_numbers(pb.CourierState),
     "phases of couriers",
-    without={courier_pb.COURIER_STATE_OFFLINE},
+    without={pb.COURIER_STATE_OFFLINE},
 )
 
 
@@ -331,7 +327,7 @@ class Clock:
     # Fixed when the pay period starts, so that a time zone change cannot move it. 0 if the market has no time zone.
     period_end_us: int = 0
     # The last odometer reading, and the pay period's engaged metres that the readings do not account for.
-    odometer: events_pb.OdometerReading | None = None
+    odometer: pb.OdometerReading | None = None
     unshown_metres: int = 0
     # Pay period totals: engaged metres with a load, and time away (``time_away_us``) during finished shifts.
     trip_metres: int = 0
@@ -342,7 +338,7 @@ class Clock:
         """When the courier left ``position``: at their last report, or on accepting a job since then."""
         return max(self.counted_until_us, self.position_us)
 
-    def advance(self, state: courier_pb.CourierState.ValueType, at_us: int) -> None:
+    def advance(self, state: pb.CourierState.ValueType, at_us: int) -> None:
         """Count the time up to ``at_us`` as spent in ``state``. Time that has already been counted is unaffected."""
         if at_us <= self.counted_until_us:
             return
@@ -356,7 +352,7 @@ class Clock:
             if phase != WAITING:
                 self.unchecked_us += elapsed_us
 
-    def period_work(self, state: courier_pb.CourierState.ValueType, now_us: int) -> floors.Work:
+    def period_work(self, state: pb.CourierState.ValueType, now_us: int) -> floors.Work:
         """Return the work done in the pay period, including the current phase."""
         spent_us = list(self.period_us)
         phase = PHASE_BY_STATE.get(state)
@@ -370,7 +366,7 @@ class Clock:
             floors.TRIP: (on_job, self.trip_metres),
         }
 
-    def unchecked_until(self, state: courier_pb.CourierState.ValueType, now_us: int) -> int:
+    def unchecked_until(self, state: pb.CourierState.ValueType, now_us: int) -> int:
         """Return the engaged time since the last job ended, including the current phase."""
         if PHASE_BY_STATE.get(state, WAITING) == WAITING:
             return self.unchecked_us
@@ -440,14 +436,14 @@ class Clock:
         """End the pay period without starting a new one."""
         self.begin_period(0, 0)
 
-    def view(self, state: courier_pb.CourierState.ValueType, now_us: int) -> courier_pb.WorkClocks:
+    def view(self, state: pb.CourierState.ValueType, now_us: int) -> pb.WorkClocks:
         """Return the shift's time in each phase as a WorkClocks message, including the current phase."""
         spent_us = list(self.shift_us)
         phase = PHASE_BY_STATE.get(state)
         if phase is not None:
             spent_us[phase] += now_us - self.counted_until_us
 
-        return courier_pb.WorkClocks(
+        return pb.WorkClocks(
             waiting=duration(spent_us[WAITING]),
             to_pickup=duration(spent_us[TO_PICKUP]),
             at_pickup=duration(spent_us[AT_PICKUP]),
@@ -458,25 +454,25 @@ class Clock:
 # --- Hourly shifts
 
 
-def get_own_wage(record: people_pb.Profile | people_pb.PastWage) -> int | None:
+def get_own_wage(record: pb.Profile | pb.PastWage) -> int | None:
     """Return a record's hourly wage in minor units, or None if the policy's wage applies."""
     return record.hourly_wage if record.HasField("hourly_wage") else None
 
 
-def get_last_work_s(courier: courier_pb.Courier) -> int:
+def get_last_work_s(courier: pb.Courier) -> int:
     """Return the time of the last work activity in an hourly shift, in Unix seconds."""
     return courier.timekeeping.work_time.seconds or courier.online_time.seconds
 
 
-def find_quiet_start_s(courier: courier_pb.Courier, at_s: int) -> int:
+def find_quiet_start_s(courier: pb.Courier, at_s: int) -> int:
     """Return the last activity time in an hourly shift if it is QUIET_S or more before ``at_s``, or 0. Unix seconds."""
     last_s = get_last_work_s(courier)
     return last_s if at_s - last_s >= QUIET_S else 0
 
 
-def note_work(courier: courier_pb.Courier, at_s: int) -> None:
+def note_work(courier: pb.Courier, at_s: int) -> None:
     """Record work activity in an hourly shift at ``at_s`` (Unix seconds), unless the shift had ended by then."""
-    if courier.state == courier_pb.COURIER_STATE_OFFLINE and at_s > courier.timekeeping.last_shift.end_time.seconds:
+    if courier.state == pb.COURIER_STATE_OFFLINE and at_s > courier.timekeeping.last_shift.end_time.seconds:
         return
 
     if quiet_s := find_quiet_start_s(courier, at_s):
@@ -490,9 +486,7 @@ def note_work(courier: courier_pb.Courier, at_s: int) -> None:
 NOTICE_US = 14 * 86_400 * SECOND
 
 
-def iter_admission_problems(
-    policy: policy_pb.Policy, admission: courier_pb.Admission | None, now_us: int
-) -> Iterator[str]:
+def iter_admission_problems(policy: pb.Policy, admission: pb.Admission | None, now_us: int) -> Iterator[str]:
     """Yield a message for a missing admission or each missing or expired document, if the policy requires admission."""
     if not policy.couriers.HasField("admission"):
         return
@@ -510,7 +504,7 @@ def iter_admission_problems(
     yield from describe_expired_documents(admission, now_us, get_policy_time_zone(policy))
 
 
-def describe_expired_documents(admission: courier_pb.Admission, now_us: int, zone: tzinfo) -> Iterator[str]:
+def describe_expired_documents(admission: pb.Admission, now_us: int, zone: tzinfo) -> Iterator[str]:
     """Yield a message for each expired document."""
     for document in admission.documents:
         if document.HasField("expire_time") and timestamp_us(document.expire_time) <= now_us:
@@ -523,7 +517,7 @@ def format_document_kind(kind: str) -> str:
     return kind.replace("_", " ")
 
 
-def next_notice_us(admission: courier_pb.Admission) -> int | None:
+def next_notice_us(admission: pb.Admission) -> int | None:
     """Return when the courier is next notified about expiring documents, or None.
 
     Documents that expire within NOTICE_US of the admission don't trigger a notice, because the admission lists them.

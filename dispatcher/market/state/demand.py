@@ -12,8 +12,7 @@ from dispatcher.core.times import HOUR_US, SECOND, timestamp, timestamp_us
 from geo.positions.cells import AREA_RESOLUTION, cell_at
 from geo.units import Ints, Point
 from geo.zones.zone_set import ZoneSet
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import pb
 
 WEEK_HOURS = 7 * 24
 HISTORY_HOURS = 8 * WEEK_HOURS
@@ -112,9 +111,9 @@ class DemandHistory:
             row[: HISTORY_HOURS - elapsed_hours] = jobs[elapsed_hours:]
         return counts
 
-    def save(self) -> snapshot_pb.DemandHistory:
+    def save(self) -> pb.DemandHistory:
         """Serialise the history for a snapshot."""
-        saved = snapshot_pb.DemandHistory(
+        saved = pb.DemandHistory(
             last_hour=self.last_hour,
             first_time=None if self.first_us is None else timestamp(self.first_us),
             engaged_us=self.engaged_us,
@@ -126,7 +125,7 @@ class DemandHistory:
         return saved
 
     @classmethod
-    def restore(cls, saved: snapshot_pb.DemandHistory) -> DemandHistory:
+    def restore(cls, saved: pb.DemandHistory) -> DemandHistory:
         """Restore the history from a snapshot."""
         jobs = {}
         for row in saved.places:
@@ -137,10 +136,10 @@ class DemandHistory:
         return cls(jobs, saved.last_hour, first_us, saved.engaged_us, saved.timed_jobs)
 
 
-MOVE = courier_pb.NUDGE_KIND_MOVE
-STAY = courier_pb.NUDGE_KIND_STAY
+MOVE = pb.NUDGE_KIND_MOVE
+STAY = pb.NUDGE_KIND_STAY
 
 
-def is_advice(nudge: courier_pb.Nudge) -> bool:
+def is_advice(nudge: pb.Nudge) -> bool:
     """Return whether a nudge is advice that the courier asked for."""
     return nudge.kind in (MOVE, STAY)

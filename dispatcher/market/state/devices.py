@@ -17,16 +17,14 @@ from dispatcher.market.state.feature import (
     TouchedRecords,
     rename_key,
 )
-from gig.v1 import access_service_pb2 as access_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1.snapshot_pb2 import MarketSnapshot
+from gig.v1 import pb
 
 # A device that has not renewed its token for this long needs a new invitation.
 SESSION_US = 30 * DAY_US
 # How long a person's sign-outs are retained after the latest one. This outlasts identity providers' sessions.
 SIGN_OUT_RETENTION_US = 400 * DAY_US
 # Device kinds that never expire.
-KEY_KINDS = access_pb.DEVICE_KIND_CLIENT_KEY, access_pb.DEVICE_KIND_TRACKER_KEY
+KEY_KINDS = pb.DEVICE_KIND_CLIENT_KEY, pb.DEVICE_KIND_TRACKER_KEY
 
 
 def device_key(secret: bytes, person_id: str, device_id: str) -> bytes:
@@ -43,8 +41,8 @@ class Access(FeatureState):
         sign_outs: The JWT sign-outs, by person ID.
     """
 
-    devices: dict[str, snapshot_pb.KeptDevice] = field(default_factory=dict)
-    sign_outs: dict[str, snapshot_pb.SignOuts] = field(default_factory=dict)
+    devices: dict[str, pb.KeptDevice] = field(default_factory=dict)
+    sign_outs: dict[str, pb.SignOuts] = field(default_factory=dict)
     # The day on which expired records were last purged, in days since the Unix epoch.
     swept_day: int = 0
     # person ID -> device IDs; derived from devices
@@ -52,7 +50,7 @@ class Access(FeatureState):
     # device key -> time after which a new sign-in is valid; derived from sign_outs
     signed_out_keys: dict[bytes, int] = field(default_factory=dict)
 
-    def device(self, device_id: str, wall_us: int) -> snapshot_pb.KeptDevice | None:
+    def device(self, device_id: str, wall_us: int) -> pb.KeptDevice | None:
         """Return an invitation, invited device or key, or None if it is unknown or has expired."""
         record = self.devices.get(device_id)
         if record is None:
@@ -65,7 +63,7 @@ class Access(FeatureState):
         """Return the IDs of a person's invitations and invited devices, oldest first. Some may have expired."""
         return list(self._ids_by_person.get(person_id, ()))
 
-    def add(self, record: snapshot_pb.KeptDevice) -> None:
+    def add(self, record: pb.KeptDevice) -> None:
         """Add a device, replacing any existing device with the same ID."""
         self.devices[record.device.device_id] = record
         self._ids_by_person.setdefault(record.device.person_id, {})[record.device.device_id] = None
@@ -117,7 +115,7 @@ class Access(FeatureState):
         rename_key(self._ids_by_person, erased)
         rename_key(self.sign_outs, erased)
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         if not self.swept_day:  # nobody was ever invited or signed out
             return
 
@@ -126,7 +124,7 @@ class Access(FeatureState):
         saved.access.swept_day = self.swept_day
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         stored = copy_message(saved.access)
         access = cls(sign_outs={row.person_id: row for row in stored.sign_outs}, swept_day=stored.swept_day)
         access.signed_out_keys = {

@@ -10,8 +10,7 @@ from typing import Self, TypeVar
 from dispatcher.core.events import BODIES, get_bodies_with, get_event_job_ids
 from dispatcher.core.exhaustive import require_known_keys
 from dispatcher.core.redaction import Erased
-from gig.v1 import events_pb2 as events_pb
-from gig.v1.snapshot_pb2 import MarketSnapshot
+from gig.v1 import pb
 
 Value = TypeVar("Value")
 
@@ -22,12 +21,12 @@ class FeatureState(ABC):
     __slots__ = ()
 
     @abstractmethod
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         """Write this feature's fields to a snapshot. Equal states must produce equal bytes."""
 
     @classmethod
     @abstractmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         """Restore the state written by ``save``. Copy each message, otherwise it keeps the whole snapshot in memory."""
 
     @abstractmethod
@@ -75,7 +74,7 @@ class TouchedRecords:
     accounts: set[str] = field(default_factory=set)
     requests: dict[bytes, RewrittenRequest] = field(default_factory=dict)
 
-    def add_event(self, original_request: events_pb.Request, event: events_pb.Event) -> None:
+    def add_event(self, original_request: pb.Request, event: pb.Event) -> None:
         """Add the records affected by a rewritten event. ``original_request`` is its request before the rewrite."""
         body = event.WhichOneof("body")
         self.jobs.update(get_event_job_ids(event))

@@ -12,10 +12,7 @@ from dispatcher.market.state.feature import (
     FeatureState,
     TouchedRecords,
 )
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1.snapshot_pb2 import MarketSnapshot
+from gig.v1 import pb
 
 
 @dataclass(slots=True, kw_only=True)
@@ -29,36 +26,36 @@ class Incidents(FeatureState):
         setbacks: Unresolved reports that a courier handed a job back or found nobody at a stop, by job ID.
     """
 
-    interrupted: OrderedDict[tuple[str, str], snapshot_pb.InterruptedJob] = field(default_factory=OrderedDict)
-    reported_late: dict[tuple[str, str], snapshot_pb.InterruptedJob] = field(default_factory=dict)
-    cash_differences: dict[tuple[str, int], events_pb.CashReported] = field(default_factory=dict)
-    setbacks: dict[str, events_pb.StopReported] = field(default_factory=dict)
+    interrupted: OrderedDict[tuple[str, str], pb.InterruptedJob] = field(default_factory=OrderedDict)
+    reported_late: dict[tuple[str, str], pb.InterruptedJob] = field(default_factory=dict)
+    cash_differences: dict[tuple[str, int], pb.CashReported] = field(default_factory=dict)
+    setbacks: dict[str, pb.StopReported] = field(default_factory=dict)
 
-    def find_interrupted(self, job_id: str, courier_id: str) -> snapshot_pb.InterruptedJob | None:
+    def find_interrupted(self, job_id: str, courier_id: str) -> pb.InterruptedJob | None:
         """Return the record of a courier's interrupted job, or None."""
         return self.reported_late.get((job_id, courier_id)) or self.interrupted.get((job_id, courier_id))
 
-    def store_interrupted(self, record: snapshot_pb.InterruptedJob) -> None:
+    def store_interrupted(self, record: pb.InterruptedJob) -> None:
         """Store an interrupted job's record. It goes in ``reported_late`` if it needs an operator's decision."""
         key = record.job_id, record.courier_id
         # Remove any existing entry first, so that the record moves to the end.
         self.interrupted.pop(key, None)
         self.reported_late.pop(key, None)
 
-        needs_decision = any(report.step != courier_pb.PROGRESS_STEP_ARRIVED for report in record.waiting)
+        needs_decision = any(report.step != pb.PROGRESS_STEP_ARRIVED for report in record.waiting)
         if needs_decision:
             self.reported_late[key] = record
         else:
             record.ClearField("client_id")
             self.interrupted[key] = record
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         saved.interrupted.extend([*self.interrupted.values(), *self.reported_late.values()])
         saved.cash_differences.extend(self.cash_differences.values())
         saved.setbacks.extend(self.setbacks.values())
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         incidents = cls(
             cash_differences={(cash.job_id, cash.report.stop): cash for cash in copy_messages(saved.cash_differences)},
             setbacks={setback.job_id: setback for setback in copy_messages(saved.setbacks)},

@@ -10,8 +10,7 @@ from typing import NamedTuple
 from dispatcher.core.medians import NestedMedians
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.market.job_model.stops import DROPOFF, PICKUP, StopKey
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import pb
 
 
 class Patience(NamedTuple):
@@ -39,10 +38,10 @@ _STOP_WEIGHTS = (5, 5, 5)
 def new_learned_times() -> dict[int, NestedMedians]:
     """Return the initial estimators for a new market, keyed by LearnedTime."""
     estimators: dict[int, NestedMedians] = {}
-    for kind in snapshot_pb.LearnedTime.values():
-        if kind == snapshot_pb.LEARNED_TIME_PREPARATION:
+    for kind in pb.LearnedTime.values():
+        if kind == pb.LEARNED_TIME_PREPARATION:
             estimators[kind] = NestedMedians(_PREPARATION_WEIGHTS)
-        elif kind != snapshot_pb.LEARNED_TIME_UNSPECIFIED:
+        elif kind != pb.LEARNED_TIME_UNSPECIFIED:
             estimators[kind] = NestedMedians(_STOP_WEIGHTS)
     return estimators
 
@@ -77,11 +76,11 @@ class OpenStop(NamedTuple):
     """A pending stop of an accepted job. ``spare_s`` is how much later jobs could delay it, as of its acceptance."""
 
     job_id: str
-    kind: job_pb.StopPurpose.ValueType
+    kind: pb.StopPurpose.ValueType
     spare_s: int
 
 
-def find_awaited_stops(plan: Iterable[StopKey | job_pb.PlanStop], spare_s: Mapping[str, int]) -> list[OpenStop]:
+def find_awaited_stops(plan: Iterable[StopKey | pb.PlanStop], spare_s: Mapping[str, int]) -> list[OpenStop]:
     """Return a plan's pickups and drop-offs for the jobs that have an entry in ``spare_s``."""
     return [
         OpenStop(stop.job_id, stop.purpose, spare_s[stop.job_id])
@@ -161,11 +160,11 @@ class StopDelays:
         if stops:
             self.stops[number] = stops
 
-    def add_delay(self, kind: job_pb.StopPurpose.ValueType, seconds: float) -> None:
+    def add_delay(self, kind: pb.StopPurpose.ValueType, seconds: float) -> None:
         """Record that a new job delays an earlier job's stop. ``seconds`` is negative if the stop moves earlier."""
         self.added_s[kind] += min(max(seconds, -MAX_DELAY_S), MAX_DELAY_S)
 
-    def expected_wait_s(self, kind: job_pb.StopPurpose.ValueType, wait_s: float, spare_s: int) -> float:
+    def expected_wait_s(self, kind: pb.StopPurpose.ValueType, wait_s: float, spare_s: int) -> float:
         """Return the expected wait for a stop that would be ``wait_s`` away if no other jobs were added.
 
         Later jobs add at most ``spare_s``, because rounds respect the promised time.
@@ -174,9 +173,9 @@ class StopDelays:
         share = min(max(share, 0.0), MAX_ADDED_SHARE)
         return min(wait_s / (1 - share), wait_s + spare_s)
 
-    def save(self) -> snapshot_pb.StopDelays:
+    def save(self) -> pb.StopDelays:
         """Serialise the delays for a snapshot."""
-        return snapshot_pb.StopDelays(
+        return pb.StopDelays(
             legs=self.legs,
             spare_s2=self.spare_s2,
             added_s=self.added_s,
@@ -185,7 +184,7 @@ class StopDelays:
         )
 
     @classmethod
-    def restore(cls, saved: snapshot_pb.StopDelays) -> StopDelays:
+    def restore(cls, saved: pb.StopDelays) -> StopDelays:
         """Restore the delays from a snapshot, without the open stops. Add each courier's stops with ``change_plan``."""
         return cls(
             legs=list(saved.legs),

@@ -16,8 +16,7 @@ from dispatcher.market.state.feature import (
 )
 from dispatcher.market.state.jobs import StopDelays, new_learned_times
 from dispatcher.market.state.traffic import Traffic
-from gig.v1.snapshot_pb2 import MarketSnapshot
-from gig.v1.types_pb2 import VehicleType
+from gig.v1 import pb
 
 
 @dataclass(slots=True, kw_only=True)
@@ -36,9 +35,9 @@ class Learned(FeatureState):
     times: dict[int, NestedMedians] = field(default_factory=new_learned_times)
     demand: DemandHistory = field(default_factory=DemandHistory)
     arrivals: Arrivals = field(default_factory=Arrivals)
-    traffic: dict[VehicleType.ValueType, Traffic] = field(default_factory=dict)
+    traffic: dict[pb.VehicleType.ValueType, Traffic] = field(default_factory=dict)
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         saved.delays.CopyFrom(self.delays.save())
         saved.demand.CopyFrom(self.demand.save())
         if arrivals := self.arrivals.save():
@@ -53,7 +52,7 @@ class Learned(FeatureState):
                 )
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         learned = cls(
             delays=StopDelays.restore(saved.delays),
             demand=DemandHistory.restore(saved.demand),

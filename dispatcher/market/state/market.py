@@ -59,11 +59,7 @@ from geo.travel.models import TravelTime
 from geo.travel.roads.model import Roads
 from geo.units import Point
 from geo.zones.zone_set import ZoneSet
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from ratings.book import RatingBook
 
 
@@ -86,7 +82,7 @@ class MarketState:
 
     # --- Policy. ``enforce`` sets these fields.
 
-    policy: policy_pb.Policy = field(default_factory=policy_pb.Policy)
+    policy: pb.Policy = field(default_factory=pb.Policy)
     # The rules of the policy's time zone as stored in the log; empty if the policy has no time zone.
     time_zone_rules: bytes = b""
     time_zone: ZoneInfo = field(init=False)
@@ -100,12 +96,12 @@ class MarketState:
     # The zones' version: the sequence number of the event that set them.
     zones_sequence: int = 0
     # zone name -> intake pause, which may have expired
-    pauses: dict[str, types_pb.IntakePause] = field(default_factory=dict)
+    pauses: dict[str, pb.IntakePause] = field(default_factory=dict)
     # Digest of the market's travel-time table as recorded in the log; empty if the market doesn't use one.
     roads_digest: bytes = b""
     travel: TravelTime = DEFAULT_STRAIGHT_LINE
     vehicles: Vehicles = field(
-        default_factory=lambda: Vehicles(policy_pb.TravelPolicy(), DEFAULT_STRAIGHT_LINE), compare=False
+        default_factory=lambda: Vehicles(pb.TravelPolicy(), DEFAULT_STRAIGHT_LINE), compare=False
     )
 
     # --- Inputs that do not come from the log
@@ -119,7 +115,7 @@ class MarketState:
 
     # --- Jobs
 
-    jobs: dict[str, job_pb.Job] = field(default_factory=dict)
+    jobs: dict[str, pb.Job] = field(default_factory=dict)
     last_job_number: int = 0
     client_jobs: ClientJobs = field(default_factory=ClientJobs)
     # The expected stops and wait limits of unfinished jobs, as plain numbers. ``read_stops`` maintains both.
@@ -137,7 +133,7 @@ class MarketState:
 
     # --- Couriers
 
-    couriers: dict[str, courier_pb.Courier] = field(default_factory=dict)
+    couriers: dict[str, pb.Courier] = field(default_factory=dict)
     courier_index: dict[str, int] = field(default_factory=dict)
     columns: CourierColumns = field(default_factory=CourierColumns)
     clocks: dict[str, Clock] = field(default_factory=dict)
@@ -186,7 +182,7 @@ class MarketState:
         self.vehicles = Vehicles(self.policy.travel, self.travel)
         self.columns.nominal_ends_us.clear()
 
-    def enforce(self, policy: policy_pb.Policy, time_zone_rules: bytes) -> None:
+    def enforce(self, policy: pb.Policy, time_zone_rules: bytes) -> None:
         """Put a policy into effect, along with its time zone rules."""
         self.policy = policy
         self.time_zone_rules = time_zone_rules
@@ -200,11 +196,11 @@ class MarketState:
         for job_id in self.visits:
             self.read_stops(self.jobs[job_id])
 
-    def get_job_policy(self, job: job_pb.Job) -> policy_pb.Policy:
+    def get_job_policy(self, job: pb.Job) -> pb.Policy:
         """Return the policy under which a job was priced. Its payment terms apply until the job ends."""
         return self.policies_since(job.policy_version)[0] if self.policy_history.earlier else self.policy
 
-    def get_job_rules(self, job: job_pb.Job) -> JobRules:
+    def get_job_rules(self, job: pb.Job) -> JobRules:
         """Return the rules of the policy under which a job was priced, with rates from the job's own tariffs."""
         policy = self.get_job_policy(job)
         rules = self.job_rules if policy is self.policy else build_job_rules(policy)
@@ -219,7 +215,7 @@ class MarketState:
         rates = to_rates(fare, policy.currency_code), to_rates(pay, policy.currency_code)
         return replace(rules, rates={job.kind: rates}, paid_waiting={job.kind: build_waiting_terms(pay)})
 
-    def next_hourly_wage(self, courier_id: str, policy: policy_pb.Policy | None = None) -> int:
+    def next_hourly_wage(self, courier_id: str, policy: pb.Policy | None = None) -> int:
         """Return the hourly wage for a shift starting now, in minor units, or 0 if the courier is paid per job."""
         profile = self.people.profiles.get(courier_id)
         if profile and profile.HasField("hourly_wage"):
@@ -236,35 +232,35 @@ class MarketState:
             return self.is_hourly(courier_id)
         return self.next_hourly_wage(courier_id) > 0
 
-    def fare_tariff(self, job: job_pb.Job) -> policy_pb.Tariff | None:
+    def fare_tariff(self, job: pb.Job) -> pb.Tariff | None:
         """Return the tariff that determines a job's fare, or None if the policy has none for this kind of job."""
         fares = self._get_client_fares(job) if job.tariff_version else ()
         return find_tariff(job.kind, fares or self.get_job_policy(job).fares, job.fare_tariff_name)
 
-    def pay_tariff(self, job: job_pb.Job) -> policy_pb.Tariff | None:
+    def pay_tariff(self, job: pb.Job) -> pb.Tariff | None:
         """Return the tariff that determines a job's pay, or None if the policy has none for this kind of job."""
         return find_tariff(job.kind, self.get_job_policy(job).pays, job.pay_tariff_name)
 
-    def choose_tariffs(self, job: job_pb.Job, pickup_us: int) -> None:
+    def choose_tariffs(self, job: pb.Job, pickup_us: int) -> None:
         """Select the fare and pay tariffs for a pickup at ``pickup_us``, and record them on the job being priced."""
         policy = self.get_job_policy(job)
         pickup = datetime.fromtimestamp(pickup_us // SECOND, self.time_zone)
         job.fare_tariff_name = choose_tariff(job.kind, self._get_client_fares(job) or policy.fares, pickup)
         job.pay_tariff_name = choose_tariff(job.kind, policy.pays, pickup)
 
-    def _get_client_fares(self, job: job_pb.Job) -> Sequence[policy_pb.Tariff]:
+    def _get_client_fares(self, job: pb.Job) -> Sequence[pb.Tariff]:
         """Return the client-specific fares used to price a job, or an empty sequence if the policy's fares apply."""
         versions = self.people.client_tariffs.get(job.client_id, ())
         return next((tariff.fares for tariff in versions if tariff.version == job.tariff_version), ())
 
-    def policies_since(self, version: int) -> list[policy_pb.Policy]:
+    def policies_since(self, version: int) -> list[pb.Policy]:
         """Return the policy with this version and all later ones, ending with the current policy.
 
         Policies that were replaced without ``keeps_terms`` are omitted.
         """
         return [*(policy for policy in self.policy_history.earlier if policy.version >= version), self.policy]
 
-    def job(self, job_id: str) -> job_pb.Job:
+    def job(self, job_id: str) -> pb.Job:
         """Return a job by ID. Raise NotFound if it is not in memory."""
         if job_id not in self.jobs:
             raise NotFound("job", job_id)
@@ -275,7 +271,7 @@ class MarketState:
         self.client_jobs.mark_changed(job_id)
         self.ride_pickups.pop(job_id, None)
 
-    def read_stops(self, job: job_pb.Job) -> None:
+    def read_stops(self, job: pb.Job) -> None:
         """Update ``visits``, ``patience`` and ``scheduled`` after a job's route or ready time has changed."""
         visits = build_visits(job, self.job_rules.default_service_us, expected=True)
         self.visits[job.job_id] = visits
@@ -285,7 +281,7 @@ class MarketState:
         if job.state == lifecycle.SCHEDULED:
             self.scheduled[job.job_id] = due_pickup_us(job)
 
-    def with_jobs(self, *jobs: job_pb.Job) -> MarketState:
+    def with_jobs(self, *jobs: pb.Job) -> MarketState:
         """Return a view of the state with the given job records overlaid, for trying out a change."""
         view = copy(self)
         for name in ("jobs", "visits", "patience", "scheduled"):
@@ -296,7 +292,7 @@ class MarketState:
             view.read_stops(job)
         return view
 
-    def visit(self, stop: StopKey | job_pb.PlanStop) -> Visit:
+    def visit(self, stop: StopKey | pb.PlanStop) -> Visit:
         """Return the visit for a plan stop. Raise KeyError if the stop is not on its job's route."""
         stop_id = stop.stop_id
         for visit in self.visits[stop.job_id]:
@@ -304,7 +300,7 @@ class MarketState:
                 return visit
         raise KeyError(stop_id)
 
-    def courier(self, courier_id: str) -> courier_pb.Courier:
+    def courier(self, courier_id: str) -> pb.Courier:
         """Return a courier by ID. Raise NotFound if they have never started a shift."""
         if courier_id not in self.couriers:
             raise NotFound("courier", courier_id, f"courier {courier_id!r} has not started a shift: go online first")
@@ -312,12 +308,12 @@ class MarketState:
 
     def is_online(self, courier_id: str) -> bool:
         """Return whether a courier is currently on shift."""
-        return courier_id in self.couriers and self.couriers[courier_id].state != courier_pb.COURIER_STATE_OFFLINE
+        return courier_id in self.couriers and self.couriers[courier_id].state != pb.COURIER_STATE_OFFLINE
 
-    def last_position(self, courier_id: str, update: PositionUpdate | None) -> types_pb.Position:
+    def last_position(self, courier_id: str, update: PositionUpdate | None) -> pb.Position:
         """Return a courier's position from the live ``update`` if there is one, otherwise from the log."""
         if update is not None:
-            return types_pb.Position(latitude=update.latitude, longitude=update.longitude)
+            return pb.Position(latitude=update.latitude, longitude=update.longitude)
         return self.columns.last_position(self.courier_index[courier_id])
 
     def position_for_pay(self, courier_id: str, update: PositionUpdate | None) -> PositionUpdate | None:
@@ -343,11 +339,11 @@ class MarketState:
         """Return the market time at which the rating window closes for a job whose end was reported at ``start_us``."""
         return start_us + duration_us(self.policy.ratings.window)
 
-    def push_rating_release(self, hidden: events_pb.RatingHidden) -> None:
+    def push_rating_release(self, hidden: pb.RatingHidden) -> None:
         """Schedule the release of a hidden rating."""
         self.due.push(self._release_us(hidden), Due.RATING, hidden.rating.job_id)
 
-    def _release_us(self, hidden: events_pb.RatingHidden) -> int:
+    def _release_us(self, hidden: pb.RatingHidden) -> int:
         return self.rating_window_end_us(timestamp_us(hidden.window_start_time))
 
     def next_due(self, skip: Collection[tuple[int, str]] = ()) -> int | None:
@@ -413,7 +409,7 @@ class MarketState:
             return job.state == lifecycle.QUOTED
         return job.state in lifecycle.WAITING and self.wait_limit(job) == at_us
 
-    def may_queue(self, job: job_pb.Job) -> bool:
+    def may_queue(self, job: pb.Job) -> bool:
         """Return whether a scheduled job can be queued when due. Only a reservation or an operator's offer stops it."""
         offer = self.offers.for_reservations.get(job.reservation.offer_id)
         is_kept = job.reservation.courier_id if offer is None else offer.intervention_decision_id
@@ -424,7 +420,7 @@ class MarketState:
         jobs = (self.jobs[job.job_id] for offer in self.offers.open.values() for job in offer.jobs)
         return [job.job_id for job in jobs if job.state == lifecycle.OFFERED and job.queue_time.seconds]
 
-    def queue_time_us(self, job: job_pb.Job) -> int:
+    def queue_time_us(self, job: pb.Job) -> int:
         """Return the market time, in microseconds, at which a scheduled job joins the queue."""
         start_us = due_pickup_us(job)
         if has_ready_time(job) and not job.due_pickup_time.seconds:  # goods that are ready early cannot arrive early
@@ -435,7 +431,7 @@ class MarketState:
         """Build the row that represents a job in a matching round."""
         return build_job_row(self.jobs[job_id], self.visits[job_id], self.job_rules, self.zones)
 
-    def long_wait_us(self, job: job_pb.Job) -> int:
+    def long_wait_us(self, job: pb.Job) -> int:
         """Return the market time at which a queued job has waited too long, measured from when it was last queued.
 
         This is never before a matching round could have served it, or while the client's time windows let it wait.
@@ -446,7 +442,7 @@ class MarketState:
             queued_us + self.parameters.max_wait_us, max(queued_us, latest_pickup_us) + self.parameters.min_wait_us
         )
 
-    def wait_limit(self, job: job_pb.Job) -> int:
+    def wait_limit(self, job: pb.Job) -> int:
         """Return the market time at which a queued job expires, or NEVER.
 
         A job expires once its hard windows can no longer be met. A ride also expires when it has waited too long,
@@ -454,7 +450,7 @@ class MarketState:
         to be answered, whether or not one was made.
         """
         last_us = max(timestamp_us(job.queue_time), self.patience[job.job_id].last_chance_us)
-        if job.kind == types_pb.JOB_KIND_RIDE:
+        if job.kind == pb.JOB_KIND_RIDE:
             limit_us = self.long_wait_us(job)
             if job.is_booking and job.HasField("promise_time"):
                 latest_pickup_us = timestamp_us(job.promise_time) - build_trip(job, self.job_rules).ride_us
@@ -464,7 +460,7 @@ class MarketState:
         answer_us = max(self.parameters.min_wait_us, duration_us(self.policy.offers.time_to_answer))
         return min(last_us + answer_us, NEVER)
 
-    def push_wait_limit(self, job: job_pb.Job) -> None:
+    def push_wait_limit(self, job: pb.Job) -> None:
         """Schedule a queued job's expiry, unless it never expires."""
         at_us = self.wait_limit(job)
         if at_us != NEVER:
@@ -482,7 +478,7 @@ class MarketState:
         _, end_us = floors.find_pay_period(policy.pay_period, clock.period_start_us, UTC)
         return end_us
 
-    def job_floors(self, job: job_pb.Job) -> list[floors.Terms]:
+    def job_floors(self, job: pb.Job) -> list[floors.Terms]:
         """Return the per-job pay floors of all policies since a job was priced, at the rates on its acceptance date."""
         policy_floors = floors.list_floors_settled_by(floors.JOB, *self.policies_since(job.policy_version))
         at_us = timestamp_us(job.assign_time)

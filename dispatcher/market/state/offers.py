@@ -16,9 +16,7 @@ from dispatcher.market.state.feature import (
     select_records,
 )
 from dispatcher.market.state.rounds import Exclusion
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1.snapshot_pb2 import MarketSnapshot
+from gig.v1 import pb
 
 
 @dataclass(slots=True)
@@ -26,7 +24,7 @@ class ClosedOffer:
     """An offer that was answered, timed out or was withdrawn."""
 
     courier_id: str
-    outcome: courier_pb.OfferOutcome.ValueType
+    outcome: pb.OfferOutcome.ValueType
     time_us: int
     job_ids: tuple[str, ...]
 
@@ -43,12 +41,12 @@ class Offers(FeatureState):
         exclusions: How long a job is withheld from a courier, by job ID and courier ID.
     """
 
-    open: dict[str, offer_pb.Offer] = field(default_factory=dict)
-    for_reservations: dict[str, offer_pb.Offer] = field(default_factory=dict)
+    open: dict[str, pb.Offer] = field(default_factory=dict)
+    for_reservations: dict[str, pb.Offer] = field(default_factory=dict)
     closed: OrderedDict[str, ClosedOffer] = field(default_factory=OrderedDict)
     exclusions: dict[str, dict[str, Exclusion]] = field(default_factory=dict)
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         saved.offers.extend(self.open.values())
         saved.reservation_offers.extend(self.for_reservations.values())
 
@@ -72,7 +70,7 @@ class Offers(FeatureState):
                 )
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         offers = cls(
             open={offer.offer_id: offer for offer in copy_messages(saved.offers)},
             for_reservations={offer.offer_id: offer for offer in copy_messages(saved.reservation_offers)},

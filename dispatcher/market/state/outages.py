@@ -12,8 +12,7 @@ from dispatcher.market.state.feature import (
     FeatureState,
     TouchedRecords,
 )
-from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1.snapshot_pb2 import MarketSnapshot
+from gig.v1 import pb
 
 # (start, end) in market time.
 Period = tuple[int, int]
@@ -31,13 +30,13 @@ class Outages(FeatureState):
     recent: deque[Period] = field(default_factory=deque)
     restore_gap: Period | None = None
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         saved.outages.extend(map(_save_period, self.recent))
         if self.restore_gap:
             saved.restore_gap.CopyFrom(_save_period(self.restore_gap))
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         return cls(
             recent=deque(map(_restore_period, saved.outages)),
             restore_gap=_restore_period(saved.restore_gap) if saved.HasField("restore_gap") else None,
@@ -47,10 +46,10 @@ class Outages(FeatureState):
         """Do nothing: outages contain no personal data."""
 
 
-def _save_period(period: Period) -> snapshot_pb.Outage:
+def _save_period(period: Period) -> pb.Outage:
     start_us, end_us = period
-    return snapshot_pb.Outage(start=timestamp(start_us), end=timestamp(end_us))
+    return pb.Outage(start=timestamp(start_us), end=timestamp(end_us))
 
 
-def _restore_period(outage: snapshot_pb.Outage) -> Period:
+def _restore_period(outage: pb.Outage) -> Period:
     return timestamp_us(outage.start), timestamp_us(outage.end)

@@ -14,9 +14,7 @@ from dispatcher.market.state.feature import (
     TouchedRecords,
     rename_key,
 )
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1.snapshot_pb2 import MarketSnapshot
+from gig.v1 import pb
 
 
 @dataclass(slots=True, kw_only=True)
@@ -31,11 +29,11 @@ class Payments(FeatureState):
     """
 
     balances: OpenAccounts = field(default_factory=dict)
-    adjustments: OrderedDict[str, snapshot_pb.CorrectableAdjustment] = field(default_factory=OrderedDict)
-    evidence: dict[str, events_pb.JobEvidence] = field(default_factory=dict)
+    adjustments: OrderedDict[str, pb.CorrectableAdjustment] = field(default_factory=OrderedDict)
+    evidence: dict[str, pb.JobEvidence] = field(default_factory=dict)
     job_cells: set[int] = field(default_factory=set)
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         for person_id in sorted(self.balances):
             saved.balances.extend(get_open_accounts(self.balances, person_id))
         saved.adjustments.extend(self.adjustments.values())
@@ -44,7 +42,7 @@ class Payments(FeatureState):
         saved.job_cells.extend(sorted(self.job_cells))
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         payments = cls(
             adjustments=OrderedDict((row.decision_id, row) for row in copy_messages(saved.adjustments)),
             evidence={row.job_id: copy_message(row.evidence) for row in saved.evidence},

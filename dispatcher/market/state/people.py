@@ -13,11 +13,7 @@ from dispatcher.market.state.feature import (
     rename_key,
     rename_key_in_order,
 )
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import people_service_pb2 as people_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.snapshot_pb2 import MarketSnapshot
+from gig.v1 import pb
 
 
 @dataclass(slots=True, kw_only=True)
@@ -31,17 +27,17 @@ class People(FeatureState):
         client_tariffs: Every version of each client's custom tariff, oldest first.
     """
 
-    profiles: dict[str, people_pb.Profile] = field(default_factory=dict)
-    admissions: dict[str, courier_pb.Admission] = field(default_factory=dict)
-    own_limits: dict[str, policy_pb.ClientLimits] = field(default_factory=dict)
-    client_tariffs: dict[str, list[transparency_pb.ClientTariff]] = field(default_factory=dict)
+    profiles: dict[str, pb.Profile] = field(default_factory=dict)
+    admissions: dict[str, pb.Admission] = field(default_factory=dict)
+    own_limits: dict[str, pb.ClientLimits] = field(default_factory=dict)
+    client_tariffs: dict[str, list[pb.ClientTariff]] = field(default_factory=dict)
 
-    def client_tariff(self, client_id: str) -> transparency_pb.ClientTariff:
+    def client_tariff(self, client_id: str) -> pb.ClientTariff:
         """Return a client's current tariff. Its ``fares`` are empty if the policy's fares apply."""
         versions = self.client_tariffs.get(client_id)
-        return versions[-1] if versions else transparency_pb.ClientTariff(client_id=client_id)
+        return versions[-1] if versions else pb.ClientTariff(client_id=client_id)
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         saved.profiles.extend(self.profiles.values())
         saved.admissions.extend(self.admissions.values())
         for client_id in sorted(self.own_limits):
@@ -50,7 +46,7 @@ class People(FeatureState):
             saved.client_tariffs.extend(self.client_tariffs[client_id])
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         people = cls(
             profiles={profile.person_id: profile for profile in copy_messages(saved.profiles)},
             admissions={admission.courier_id: admission for admission in copy_messages(saved.admissions)},

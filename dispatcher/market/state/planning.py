@@ -12,8 +12,7 @@ from dispatcher.market.state.feature import (
     FeatureState,
     TouchedRecords,
 )
-from gig.v1 import events_pb2 as events_pb
-from gig.v1.snapshot_pb2 import MarketSnapshot
+from gig.v1 import pb
 
 
 @dataclass(slots=True, kw_only=True)
@@ -28,13 +27,13 @@ class Planning(FeatureState):
         truncated: Jobs for which the round ran out of time to evaluate enough couriers. The next round does them first.
     """
 
-    runs: dict[int, events_pb.PlannedRun] = field(default_factory=dict)
+    runs: dict[int, pb.PlannedRun] = field(default_factory=dict)
     next_search_us: int = 0
     planned: dict[str, int] = field(default_factory=dict)
-    proposals: list[events_pb.Proposal] = field(default_factory=list)
+    proposals: list[pb.Proposal] = field(default_factory=list)
     truncated: tuple[str, ...] = ()
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         saved.runs.extend(run for _, run in sorted(self.runs.items()))
         saved.next_search_time.FromMicroseconds(self.next_search_us)
         saved.planned_job_ids.extend(self.planned)
@@ -43,7 +42,7 @@ class Planning(FeatureState):
         saved.truncated_job_ids.extend(self.truncated)
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         return cls(
             runs={run.courier_number: run for run in copy_messages(saved.runs)},
             next_search_us=timestamp_us(saved.next_search_time),

@@ -13,10 +13,7 @@ from dispatcher.market.state.feature import (
     TouchedRecords,
 )
 from dispatcher.market.state.standing import build_score_rules, build_standing_rules
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import people_service_pb2 as people_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.snapshot_pb2 import MarketSnapshot
+from gig.v1 import pb
 from ratings.book import ScoreRules
 from ratings.standing import StandingRule
 
@@ -31,18 +28,18 @@ class PolicyHistory(FeatureState):
         announced: The policy that takes effect next, if there is one.
     """
 
-    earlier: list[policy_pb.Policy] = field(default_factory=list)
-    past_wages: list[people_pb.PastWage] = field(default_factory=list)
-    announced: oversight_pb.AnnouncedPolicy | None = None
+    earlier: list[pb.Policy] = field(default_factory=list)
+    past_wages: list[pb.PastWage] = field(default_factory=list)
+    announced: pb.AnnouncedPolicy | None = None
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         saved.earlier_policies.extend(self.earlier)
         saved.past_wages.extend(self.past_wages)
         if self.announced is not None:
             saved.announced.CopyFrom(self.announced)
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         return cls(
             earlier=copy_messages(saved.earlier_policies),
             past_wages=copy_messages(saved.past_wages),
@@ -72,7 +69,7 @@ class Parameters:
     min_wait_us: int
 
     @classmethod
-    def from_policy(cls, policy: policy_pb.Policy) -> Self:
+    def from_policy(cls, policy: pb.Policy) -> Self:
         """Extract the parameters from a policy."""
         batch_window_us = duration_us(policy.matching.batch_window)
         return cls(

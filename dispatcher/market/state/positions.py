@@ -13,7 +13,7 @@ import numpy as np
 from dispatcher.core.commands import PositionUpdate
 from geo.positions.presence import Sightings
 from geo.units import Floats, Ints, to_e7, to_int_column
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,11 +93,11 @@ def area_cells(latitudes: Floats, longitudes: Floats) -> Ints:
     return cells
 
 
-def decode_moved_numbers(body: events_pb.RoundSettled) -> Ints:
+def decode_moved_numbers(body: pb.RoundSettled) -> Ints:
     """Return the sorted numbers of the couriers whose positions are logged in a round's event, shape (n,)."""
     return to_int_column(body.moved_number_deltas).cumsum()
 
 
-def decode_moves_e7(body: events_pb.RoundSettled) -> Ints:
+def decode_moves_e7(body: pb.RoundSettled) -> Ints:
     """Return how far each logged courier has moved, in fixed-point degrees, shape (2, n), latitude first."""
     return np.array([body.moved_latitude_e7_deltas[:], body.moved_longitude_e7_deltas[:]], np.int64)

@@ -10,7 +10,7 @@ import numpy as np
 
 from dispatcher.market.state.deadlines import PERSON_DEADLINES, Due
 from geo.units import Ints
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 
 @dataclass(frozen=True)
@@ -35,7 +35,7 @@ class QuarantinedItems:
     unlocated: frozenset[int] = frozenset()
 
     @classmethod
-    def from_round(cls, body: events_pb.RoundSettled) -> QuarantinedItems:
+    def from_round(cls, body: pb.RoundSettled) -> QuarantinedItems:
         """Return the items that a logged round excluded."""
         stale = np.cumsum(np.array(body.stale_number_deltas, np.int64)).tolist()
         return cls(

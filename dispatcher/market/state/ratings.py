@@ -14,10 +14,7 @@ from dispatcher.market.state.feature import (
     rename_key,
     select_records,
 )
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1.snapshot_pb2 import MarketSnapshot
+from gig.v1 import pb
 from ratings.book import Rated, Rater, RatingBook
 
 
@@ -35,22 +32,22 @@ class Ratings(FeatureState):
     of_couriers: RatingBook = field(default_factory=RatingBook)
     of_clients: RatingBook = field(default_factory=RatingBook)
     hidden: dict[str, bytes] = field(default_factory=dict)
-    given: OrderedDict[tuple[str, job_pb.Actor.ValueType], tuple[bool, int]] = field(default_factory=OrderedDict)
+    given: OrderedDict[tuple[str, pb.Actor.ValueType], tuple[bool, int]] = field(default_factory=OrderedDict)
 
-    def get_book_by_rater(self, rater: job_pb.Actor.ValueType) -> RatingBook:
+    def get_book_by_rater(self, rater: pb.Actor.ValueType) -> RatingBook:
         """Return the book that stores ratings given by ``rater``, which is either a client or a courier."""
-        return self.of_couriers if rater == job_pb.ACTOR_CLIENT else self.of_clients
+        return self.of_couriers if rater == pb.ACTOR_CLIENT else self.of_clients
 
-    def hide(self, hidden: events_pb.RatingHidden) -> None:
+    def hide(self, hidden: pb.RatingHidden) -> None:
         """Store a hidden rating until it is released."""
         self.hidden[hidden.rating.job_id] = hidden.SerializeToString()
 
-    def find_hidden(self, job_id: str) -> events_pb.RatingHidden | None:
+    def find_hidden(self, job_id: str) -> pb.RatingHidden | None:
         """Return a copy of a job's hidden rating, or None."""
         serialized = self.hidden.get(job_id)
-        return None if serialized is None else events_pb.RatingHidden.FromString(serialized)
+        return None if serialized is None else pb.RatingHidden.FromString(serialized)
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         _save_book(self.of_couriers, saved.ratings_of_couriers)
         _save_book(self.of_clients, saved.ratings_of_clients)
         for serialized in self.hidden.values():
@@ -59,7 +56,7 @@ class Ratings(FeatureState):
             saved.rated.add(job_id=job_id, rater=rater, was_hidden=was_hidden, time=timestamp(at_us))
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         ratings = cls(
             of_couriers=_restore_book(saved.ratings_of_couriers), of_clients=_restore_book(saved.ratings_of_clients)
         )
@@ -71,14 +68,14 @@ class Ratings(FeatureState):
 
     def rename(self, erased: Erased, touched: TouchedRecords) -> None:
         for serialized in select_records(self.hidden, touched.jobs).values():
-            self.hide(redact_record(events_pb.RatingHidden.FromString(serialized), erased))
+            self.hide(redact_record(pb.RatingHidden.FromString(serialized), erased))
 
         for book in self.of_couriers, self.of_clients:
             rename_key(book.rated, erased)
             rename_key(book.raters, erased)
 
 
-def _save_book(book: RatingBook, saved: snapshot_pb.RatingBook) -> None:
+def _save_book(book: RatingBook, saved: pb.RatingBook) -> None:
     """Write directly into ``saved``, because building a separate message for millions of people takes gigabytes."""
     saved.sum = book.total
     saved.count = book.count
@@ -98,7 +95,7 @@ def _save_book(book: RatingBook, saved: snapshot_pb.RatingBook) -> None:
         saved.raters.add(person_id=person_id, residual_sum=rater.residual_sum, given=rater.given)
 
 
-def _restore_book(record: snapshot_pb.RatingBook) -> RatingBook:
+def _restore_book(record: pb.RatingBook) -> RatingBook:
     return RatingBook(
         rated={
             row.person_id: Rated(row.weighted_sum, row.weight, row.ratings, row.as_of_s, row.excluded)

@@ -17,8 +17,7 @@ from dispatcher.market.state.feature import (
     TouchedRecords,
     rename_key,
 )
-from gig.v1 import events_pb2 as events_pb
-from gig.v1.snapshot_pb2 import MarketSnapshot
+from gig.v1 import pb
 
 
 class LoggedRequest(NamedTuple):
@@ -53,13 +52,13 @@ class Requests(FeatureState):
             raise RequestReused(request.name[-1])
         return earlier
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         for call_key, row in self.by_key.items():
-            request = events_pb.Request(digest=row.digest, subject_id=row.subject_id, call_key=call_key)
+            request = pb.Request(digest=row.digest, subject_id=row.subject_id, call_key=call_key)
             saved.requests.add(request=request, time=timestamp(row.time_us), sequence=row.sequence)
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         requests = cls()
         for row in saved.requests:
             request = row.request
@@ -77,7 +76,7 @@ class Requests(FeatureState):
             if rewritten is None or rewritten.sequence != record.sequence:  # an expired key can be reused
                 self.by_key[key] = record
             else:
-                request = events_pb.Request.FromString(rewritten.body)
+                request = pb.Request.FromString(rewritten.body)
                 self.by_key[request.call_key] = record._replace(digest=request.digest, subject_id=request.subject_id)
 
 
@@ -90,16 +89,16 @@ class Erasures(FeatureState):
         completed: (events rewritten, market time) for each recent erasure, keyed by pseudonym, oldest first.
     """
 
-    postponed: dict[str, events_pb.ErasurePostponed] = field(default_factory=dict)
+    postponed: dict[str, pb.ErasurePostponed] = field(default_factory=dict)
     completed: OrderedDict[str, tuple[int, int]] = field(default_factory=OrderedDict)
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         saved.postponed_erasures.extend(row for _, row in sorted(self.postponed.items()))
         for pseudonym, (events, at_us) in self.completed.items():
             saved.erasures.add(pseudonym=pseudonym, events=events, time=timestamp(at_us))
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         return cls(
             postponed={row.person_id: row for row in copy_messages(saved.postponed_erasures)},
             completed=OrderedDict((row.pseudonym, (row.events, timestamp_us(row.time))) for row in saved.erasures),

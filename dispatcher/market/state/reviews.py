@@ -12,8 +12,7 @@ from dispatcher.market.state.feature import (
     TouchedRecords,
     select_records,
 )
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.snapshot_pb2 import MarketSnapshot
+from gig.v1 import pb
 
 
 @dataclass(slots=True, kw_only=True)
@@ -25,17 +24,17 @@ class Reviews(FeatureState):
         parties: The sorted IDs of the people involved in each case, who may not review it.
     """
 
-    open: dict[str, transparency_pb.Review] = field(default_factory=dict)
+    open: dict[str, pb.Review] = field(default_factory=dict)
     parties: dict[str, tuple[str, ...]] = field(default_factory=dict)
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         for review_id, review in self.open.items():
             saved.reviews.append(review)
             if review_id in self.parties:
                 saved.parties.add(review_id=review_id, party_ids=sorted(self.parties[review_id]))
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         return cls(
             open={review.review_id: review for review in copy_messages(saved.reviews)},
             parties={row.review_id: tuple(row.party_ids) for row in saved.parties},

@@ -15,14 +15,12 @@ from dispatcher.market.job_model.promises import promise_us, ride_limit_us, stop
 from dispatcher.market.job_model.schedule import Visit
 from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, PARCEL, due_pickup_us
 from geo.zones.zone_set import ZoneSet
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.loads import Amounts
 
 # --- Open jobs as rows
 
-ANY_VEHICLE = sum(1 << vehicle for vehicle in types_pb.VehicleType.values())
+ANY_VEHICLE = sum(1 << vehicle for vehicle in pb.VehicleType.values())
 # The number of vehicle types that fit in a bit mask.
 VEHICLE_BITS = 63
 _NO_SKILLS: frozenset[str] = frozenset()
@@ -95,7 +93,7 @@ class QueuedJob(NamedTuple):
     ready_spread_s: int = 0
 
 
-def build_job_row(job: job_pb.Job, visits: Sequence[Visit], rules: JobRules, zones: ZoneSet) -> QueuedJob:
+def build_job_row(job: pb.Job, visits: Sequence[Visit], rules: JobRules, zones: ZoneSet) -> QueuedJob:
     """Encode a job as a ``QueuedJob`` row, including the zone columns."""
     row = build_row_without_zones(job, visits, rules)
     if not zones.zones:
@@ -134,7 +132,7 @@ def _with_barred_stops(row: QueuedJob, zones: ZoneSet) -> QueuedJob:
     return row if barred == row.barred_vehicles else row._replace(barred_vehicles=barred)
 
 
-def build_row_without_zones(job: job_pb.Job, visits: Sequence[Visit], rules: JobRules) -> QueuedJob:
+def build_row_without_zones(job: pb.Job, visits: Sequence[Visit], rules: JobRules) -> QueuedJob:
     """Encode a job as a ``QueuedJob`` row, ignoring zones."""
     first = visits[FIRST]
     last = visits[LAST]
@@ -167,7 +165,7 @@ def build_row_without_zones(job: job_pb.Job, visits: Sequence[Visit], rules: Job
     )
 
 
-def _build_stops(job: job_pb.Job, rules: JobRules, visits: Sequence[Visit]) -> tuple[QueuedStop, ...]:
+def _build_stops(job: pb.Job, rules: JobRules, visits: Sequence[Visit]) -> tuple[QueuedStop, ...]:
     return tuple(
         QueuedStop(*visit.point, visit.after_us, *stop_limits_us(job, rules, visit), visit.service_s, load)
         for visit, load in zip(visits, compute_load_changes(job), strict=True)
@@ -206,7 +204,7 @@ class Exclusion:
     unconfirmed: bool = False
 
 
-def next_exclusion(offers: policy_pb.OfferPolicy, previous: Exclusion | None, now_us: int) -> Exclusion:
+def next_exclusion(offers: pb.OfferPolicy, previous: Exclusion | None, now_us: int) -> Exclusion:
     """Return the exclusion that follows another refusal. ``previous`` is the existing exclusion, if any."""
     previous = previous or Exclusion(0, 0)
     times = previous.times + 1
@@ -214,7 +212,7 @@ def next_exclusion(offers: policy_pb.OfferPolicy, previous: Exclusion | None, no
     return Exclusion(until_us, times)
 
 
-def compute_backoff_us(offers: policy_pb.OfferPolicy, times: int) -> int:
+def compute_backoff_us(offers: pb.OfferPolicy, times: int) -> int:
     """Return the backoff, in microseconds, after ``times`` refusals (at least 1)."""
     first_us = duration_us(offers.reoffer_after)
     backoff = offers.backoff

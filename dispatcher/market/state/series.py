@@ -15,9 +15,7 @@ from dispatcher.market.state.feature import (
     rename_key,
     select_records,
 )
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import series_pb2 as series_pb
-from gig.v1.snapshot_pb2 import MarketSnapshot
+from gig.v1 import pb
 
 
 @dataclass(slots=True)
@@ -25,12 +23,12 @@ class SeriesBook(FeatureState):
     """Active and recently ended series."""
 
     # In creation order
-    by_id: dict[str, series_pb.JobSeries] = field(default_factory=dict)
+    by_id: dict[str, pb.JobSeries] = field(default_factory=dict)
     _ids_by_client: dict[str, dict[str, None]] = field(default_factory=dict)
     # Series ID -> end time in market time, earliest first
     _end_times_us: dict[str, int] = field(default_factory=dict)
 
-    def put(self, series: series_pb.JobSeries) -> None:
+    def put(self, series: pb.JobSeries) -> None:
         """Add or replace a series."""
         self.by_id[series.series_id] = series
         self._ids_by_client.setdefault(series.client_id, {})[series.series_id] = None
@@ -44,13 +42,13 @@ class SeriesBook(FeatureState):
 
         for pickup in self.by_id[series_id].used:
             if pickup.job_id == job_id:
-                pickup.outcome = series_pb.PICKUP_OUTCOME_CANCELLED
+                pickup.outcome = pb.PICKUP_OUTCOME_CANCELLED
 
-    def list_for_client(self, client_id: str) -> list[series_pb.JobSeries]:
+    def list_for_client(self, client_id: str) -> list[pb.JobSeries]:
         """Return a client's series, oldest first."""
         return [self.by_id[series_id] for series_id in self._ids_by_client.get(client_id, ())]
 
-    def active(self) -> Iterator[series_pb.JobSeries]:
+    def active(self) -> Iterator[pb.JobSeries]:
         """Yield the series that have not ended."""
         return (series for series in self.by_id.values() if not series.HasField("end_time"))
 
@@ -75,11 +73,11 @@ class SeriesBook(FeatureState):
             self.remove(series_id)
         return None
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         saved.series.extend(self.by_id.values())
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         book = cls()
         for series in copy_messages(saved.series):
             book.put(series)
@@ -92,7 +90,7 @@ class SeriesBook(FeatureState):
         rename_key(self._ids_by_client, erased)
 
 
-def next_placement_us(series: series_pb.JobSeries, policy: policy_pb.Policy) -> int | None:
+def next_placement_us(series: pb.JobSeries, policy: pb.Policy) -> int | None:
     """Return the market time at which to place a series' next job, or None if there are no more jobs.
 
     This is a day before the pickup, or later if the policy doesn't allow booking that far ahead.

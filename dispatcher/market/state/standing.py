@@ -18,10 +18,7 @@ from dispatcher.market.state.feature import (
     select_records,
 )
 from dispatcher.policy.defaults import half_life_s
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1.snapshot_pb2 import MarketSnapshot
+from gig.v1 import pb
 from ratings.book import ScoreRules
 from ratings.standing import NO_CONDUCT, Conduct, Level, StandingCause, StandingRule
 
@@ -36,7 +33,7 @@ class Account:
 
     level: Level = Level.GOOD
     since_us: int = 0
-    change: rating_pb.StandingChange | None = None
+    change: pb.StandingChange | None = None
     decision_id: str = ""
     contest_by_us: int = 0
     conduct: Conduct = NO_CONDUCT
@@ -121,7 +118,7 @@ class Standing(FeatureState):
     """
 
     accounts: dict[str, Account] = field(default_factory=dict)
-    findings: dict[str, rating_pb.StandingChange] = field(default_factory=dict)
+    findings: dict[str, pb.StandingChange] = field(default_factory=dict)
     blocked: dict[str, set[str]] = field(default_factory=dict)
     former_names: FormerNames = field(default_factory=FormerNames)
 
@@ -173,7 +170,7 @@ class Standing(FeatureState):
             return []
         return sorted({courier for name in self.get_names(client_id) for courier in self.blocked.get(name, ())})
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         saved.accounts.extend(_save_account(person_id, self.accounts[person_id]) for person_id in sorted(self.accounts))
         saved.found.extend(change for _, change in sorted(self.findings.items()))
 
@@ -185,7 +182,7 @@ class Standing(FeatureState):
                 saved.former_names.add(person_key=key, pseudonym=pseudonym)
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         standing = cls(
             accounts={row.person_id: _restore_account(row) for row in saved.accounts},
             findings={change.person_id: change for change in copy_messages(saved.found)},
@@ -220,9 +217,9 @@ class Standing(FeatureState):
         self.former_names.forget_courier(person_id)
 
 
-def _save_account(person_id: str, account: Account) -> snapshot_pb.PersonAccount:
+def _save_account(person_id: str, account: Account) -> pb.PersonAccount:
     conduct = account.conduct
-    return snapshot_pb.PersonAccount(
+    return pb.PersonAccount(
         person_id=person_id,
         level=level_to_proto(account.level),
         since=timestamp(account.since_us),
@@ -239,7 +236,7 @@ def _save_account(person_id: str, account: Account) -> snapshot_pb.PersonAccount
     )
 
 
-def _restore_account(record: snapshot_pb.PersonAccount) -> Account:
+def _restore_account(record: pb.PersonAccount) -> Account:
     conduct = Conduct(
         accepted=record.accepted,
         released=record.released,
@@ -263,21 +260,21 @@ def _restore_account(record: snapshot_pb.PersonAccount) -> Account:
 
 # --- Conversions from the API and the policy
 
-check_same_members(Level, policy_pb.StandingLevel)
-check_same_members(StandingCause, policy_pb.StandingCause)
+check_same_members(Level, pb.StandingLevel)
+check_same_members(StandingCause, pb.StandingCause)
 
 
-def level_to_proto(level: Level) -> policy_pb.StandingLevel.ValueType:
+def level_to_proto(level: Level) -> pb.StandingLevel.ValueType:
     """Convert a standing level to its protobuf enum value."""
-    return parse_enum_value(policy_pb.StandingLevel, level.name)
+    return parse_enum_value(pb.StandingLevel, level.name)
 
 
-def cause_from_proto(cause: policy_pb.StandingCause.ValueType) -> StandingCause:
+def cause_from_proto(cause: pb.StandingCause.ValueType) -> StandingCause:
     """Convert a protobuf enum value to a ``StandingCause``."""
-    return StandingCause[value_name(policy_pb.StandingCause, cause).upper()]
+    return StandingCause[value_name(pb.StandingCause, cause).upper()]
 
 
-def build_score_rules(policy: policy_pb.RatingPolicy) -> ScoreRules:
+def build_score_rules(policy: pb.RatingPolicy) -> ScoreRules:
     """Build a policy's rules for turning ratings into scores."""
     return ScoreRules(
         half_life_s=half_life_s(policy),
@@ -289,7 +286,7 @@ def build_score_rules(policy: policy_pb.RatingPolicy) -> ScoreRules:
     )
 
 
-def build_standing_rules(policy: policy_pb.StandingPolicy) -> tuple[StandingRule, ...]:
+def build_standing_rules(policy: pb.StandingPolicy) -> tuple[StandingRule, ...]:
     """Build the threshold rules that a policy applies to each account."""
     return tuple(
         StandingRule(row.name, cause_from_proto(row.cause), row.threshold, row.min_count, Level(row.level))

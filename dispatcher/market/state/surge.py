@@ -18,8 +18,7 @@ from dispatcher.market.state.feature import (
 from dispatcher.pricing import surge
 from dispatcher.pricing.surge import SurgeField
 from geo.positions.cells import CellCache
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1.snapshot_pb2 import MarketSnapshot
+from gig.v1 import pb
 
 
 @dataclass(slots=True, kw_only=True)
@@ -41,7 +40,7 @@ class SurgeState(FeatureState):
         self.grid = grid
         self.departed.clear()
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         saved.surge.CopyFrom(surge.save(self.grid))
         saved.surge_time.CopyFrom(timestamp(self.grid.time_us))
         saved.surge_sequence = self.grid.sequence
@@ -49,7 +48,7 @@ class SurgeState(FeatureState):
             saved.departed.add(courier_number=number, cell=cell)
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         return cls(
             grid=surge.restore_field(saved.surge, timestamp_us(saved.surge_time), saved.surge_sequence),
             departed={row.courier_number: row.cell for row in saved.departed},
@@ -69,11 +68,11 @@ class Nudges(FeatureState):
         advice: Open advice on where to wait, tracked separately so that it never delays a surge nudge.
     """
 
-    open: dict[str, courier_pb.Nudge] = field(default_factory=dict)
+    open: dict[str, pb.Nudge] = field(default_factory=dict)
     last_sent_us: dict[str, int] = field(default_factory=dict)
-    advice: dict[str, courier_pb.Nudge] = field(default_factory=dict)
+    advice: dict[str, pb.Nudge] = field(default_factory=dict)
 
-    def add(self, nudge: courier_pb.Nudge, now_us: int, rest_us: int) -> None:
+    def add(self, nudge: pb.Nudge, now_us: int, rest_us: int) -> None:
         """Record a nudge or advice. Forget send times older than ``rest_us``, the minimum gap between nudges."""
         if is_advice(nudge):
             self.advice[nudge.courier_id] = nudge
@@ -96,14 +95,14 @@ class Nudges(FeatureState):
         else:
             self.open.pop(courier_id, None)
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         saved.nudges.extend(self.open.values())
         saved.advice.extend(self.advice.values())
         for courier_id, at_us in self.last_sent_us.items():
             saved.last_nudges.add(courier_id=courier_id, time=timestamp(at_us))
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         return cls(
             open={nudge.courier_id: nudge for nudge in copy_messages(saved.nudges)},
             last_sent_us={row.courier_id: timestamp_us(row.time) for row in saved.last_nudges},

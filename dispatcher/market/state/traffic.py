@@ -9,7 +9,7 @@ from statistics import median
 from typing import NamedTuple
 
 from dispatcher.core.times import HOUR_US, timestamp, timestamp_us
-from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import pb
 
 # The estimate uses the latest legs of the couriers who reported most recently.
 MAX_COURIERS = 51
@@ -71,14 +71,14 @@ class Traffic:
             estimate = min(estimate, ratios[-min_slow_legs] if len(ratios) >= min_slow_legs else MIN_FACTOR)
         self.factor = round(min(max(estimate, MIN_FACTOR), MAX_FACTOR), 2)
 
-    def save(self, saved: snapshot_pb.Traffic) -> None:
+    def save(self, saved: pb.Traffic) -> None:
         """Write the estimator to a snapshot record."""
         saved.factor = self.factor
         for number, recent in self.legs.items():
             saved.legs.add(courier_number=number, ratios=recent.ratios, time=timestamp(recent.time_us))
 
     @classmethod
-    def restore(cls, saved: snapshot_pb.Traffic) -> Traffic:
+    def restore(cls, saved: pb.Traffic) -> Traffic:
         """Restore an estimator from a snapshot record written by ``save``."""
         legs = {row.courier_number: RecentLegs(tuple(row.ratios), timestamp_us(row.time)) for row in saved.legs}
         return cls(saved.factor, OrderedDict(legs))

@@ -8,8 +8,7 @@ from dispatcher.core.times import SECOND, duration_us
 from dispatcher.policy.defaults import by_vehicle
 from geo.travel.models import PROFILE_MPS, HourlyTravel, Planar, Profile, StraightLine, TravelTime
 from geo.travel.roads.model import OnRoads, Roads, by_profile, uses_roads
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
 # Typical city speed, in m/s. A road network has no single speed, so this is used as its reference speed.
 CITY_MPS: float = PROFILE_MPS.item(Profile.CAR)
@@ -17,7 +16,7 @@ CITY_MPS: float = PROFILE_MPS.item(Profile.CAR)
 DEFAULT_STRAIGHT_LINE = StraightLine(1.3, (CITY_MPS,))
 
 
-def build_travel_model(policy: policy_pb.Policy, zone: tzinfo, roads: Roads | None = None) -> TravelTime:
+def build_travel_model(policy: pb.Policy, zone: tzinfo, roads: Roads | None = None) -> TravelTime:
     """Build the travel model that a policy specifies.
 
     Args:
@@ -56,7 +55,7 @@ class Vehicles:
         default_mps: The policy's default speed for each vehicle type, in m/s.
     """
 
-    def __init__(self, policy: policy_pb.TravelPolicy, travel: TravelTime) -> None:
+    def __init__(self, policy: pb.TravelPolicy, travel: TravelTime) -> None:
         self._travel = travel
         self.trust_stated_speeds = policy.trust_stated_speeds
         self.on_roads = [by_profile(travel, profile) for profile in Profile if uses_roads(travel)]
@@ -70,7 +69,7 @@ class Vehicles:
             return self._travel.metres_per_minute / 60
         return CITY_MPS
 
-    def pace(self, profile: courier_pb.CourierProfile, at_us: int) -> float:
+    def pace(self, profile: pb.CourierProfile, at_us: int) -> float:
         """Return the pace of a courier with this profile at a market time."""
         if not profile.speed_mps and profile.vehicle_type not in self.default_mps:
             return 1.0

@@ -20,9 +20,7 @@ from dispatcher.market.state.feature import (
     TouchedRecords,
     rename_key,
 )
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1.snapshot_pb2 import MarketSnapshot
+from gig.v1 import pb
 
 # (market time in microseconds, couriers ahead)
 Rank = tuple[int, int]
@@ -197,13 +195,13 @@ class ZoneQueues(FeatureState):
     by_zone: dict[str, ZoneQueue] = field(default_factory=dict)
     zone_of: dict[str, str] = field(default_factory=dict)
 
-    def save(self, saved: MarketSnapshot) -> None:
+    def save(self, saved: pb.MarketSnapshot) -> None:
         for zone, queue in self.by_zone.items():
             saved.queue_members.extend(_save_members(zone, queue))
             saved.queue_departures.extend(_save_departures(zone, queue))
 
     @classmethod
-    def restore(cls, saved: MarketSnapshot) -> Self:
+    def restore(cls, saved: pb.MarketSnapshot) -> Self:
         return cls(
             by_zone=_restore_queues(saved.queue_members, saved.queue_departures),
             zone_of={member.courier_id: member.zone for member in saved.queue_members},
@@ -215,14 +213,14 @@ class ZoneQueues(FeatureState):
             rename_key(self.zone_of, erased)
 
 
-def _save_members(zone: str, queue: ZoneQueue) -> list[snapshot_pb.QueueMember]:
+def _save_members(zone: str, queue: ZoneQueue) -> list[pb.QueueMember]:
     return [
-        snapshot_pb.QueueMember(
+        pb.QueueMember(
             zone=zone,
             courier_id=courier_id,
             join_time=timestamp(place.joined_us),
             no_shows=place.no_shows,
-            ranks=[courier_pb.QueueRank(time=timestamp(time_us), ahead=ahead) for time_us, ahead in place.ranks],
+            ranks=[pb.QueueRank(time=timestamp(time_us), ahead=ahead) for time_us, ahead in place.ranks],
             departures_before=place.since,
             declines=place.declines,
             ticket=place.ticket,
@@ -231,18 +229,16 @@ def _save_members(zone: str, queue: ZoneQueue) -> list[snapshot_pb.QueueMember]:
     ]
 
 
-def _save_departures(zone: str, queue: ZoneQueue) -> list[snapshot_pb.QueueDeparture]:
+def _save_departures(zone: str, queue: ZoneQueue) -> list[pb.QueueDeparture]:
     return [
-        snapshot_pb.QueueDeparture(
+        pb.QueueDeparture(
             zone=zone, time=timestamp(departure.time_us), ticket=departure.ticket, is_return=departure.is_return
         )
         for departure in queue.save_departures()
     ]
 
 
-def _restore_queues(
-    members: Iterable[snapshot_pb.QueueMember], departures: Iterable[snapshot_pb.QueueDeparture]
-) -> dict[str, ZoneQueue]:
+def _restore_queues(members: Iterable[pb.QueueMember], departures: Iterable[pb.QueueDeparture]) -> dict[str, ZoneQueue]:
     """Rebuild each zone's queue from a snapshot.
 
     Snapshots from version 0.3.0 have no tickets, so places are given odd tickets and departures even ones. A departure
@@ -273,14 +269,14 @@ def _restore_queues(
     return {zone: ZoneQueue.restore(queue, departures_by_zone.get(zone, [])) for zone, queue in places.items()}
 
 
-def build_queue_place(zone: str, courier_id: str, queue: ZoneQueue) -> courier_pb.QueuePlace:
+def build_queue_place(zone: str, courier_id: str, queue: ZoneQueue) -> pb.QueuePlace:
     """Build a ``QueuePlace`` message for a courier, including their rank history."""
     place = queue[courier_id]
-    return courier_pb.QueuePlace(
+    return pb.QueuePlace(
         zone=zone,
         courier_id=courier_id,
         join_time=timestamp(place.joined_us),
         no_shows=place.no_shows,
         declines=place.declines,
-        ranks=[courier_pb.QueueRank(time=timestamp(at_us), ahead=ahead) for at_us, ahead in queue.ranks(courier_id)],
+        ranks=[pb.QueueRank(time=timestamp(at_us), ahead=ahead) for at_us, ahead in queue.ranks(courier_id)],
     )

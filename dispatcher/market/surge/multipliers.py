@@ -28,16 +28,13 @@ from dispatcher.pricing.prices import DEMAND, Surge
 from dispatcher.pricing.surge import KINDS, NO_SURGE_PERCENT, Kind, tick
 from geo.positions.cells import cell_at, cell_name
 from geo.units import E7, Bools, Ints
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.loads import Amounts, can_carry
 
 # --- Demand: recent and waiting jobs that are feasible and within the client's allowance
 
 
-def find_demand(state: MarketState, untrusted_ids: Collection[str], now_us: int) -> list[job_pb.Job]:
+def find_demand(state: MarketState, untrusted_ids: Collection[str], now_us: int) -> list[pb.Job]:
     """Return the jobs that count as demand, without duplicates and in no particular order.
 
     A job counts while it is waiting. Once accepted, it still counts if it was queued within the policy's demand
@@ -94,7 +91,7 @@ def _has_vehicle(state: MarketState, needs: _Needs) -> bool:
     return any(needs.skills <= columns.skills.get(number, frozenset()) for number in numbers)
 
 
-def _is_too_late(state: MarketState, job: job_pb.Job, now_us: int) -> bool:
+def _is_too_late(state: MarketState, job: pb.Job, now_us: int) -> bool:
     """Return whether a waiting job can no longer meet a hard window, or has waited longer than ``jobs.max_wait``."""
     return now_us > min(state.patience[job.job_id].last_chance_us, state.long_wait_us(job))
 
@@ -102,7 +99,7 @@ def _is_too_late(state: MarketState, job: job_pb.Job, now_us: int) -> bool:
 # --- Surge
 
 # The reason recorded for a multiplier set by an operator.
-BY_OPERATOR = build_reason(types_pb.REASON_CODE_ZONE_OVERRIDE)
+BY_OPERATOR = build_reason(pb.REASON_CODE_ZONE_OVERRIDE)
 NO_SURGE = Surge(percent=NO_SURGE_PERCENT)
 
 
@@ -187,7 +184,7 @@ def _find_supply(
     departed = [
         (number, cell)
         for number, cell in state.surge.departed.items()
-        if state.couriers[columns.ids[number]].state == courier_pb.COURIER_STATE_OFFLINE
+        if state.couriers[columns.ids[number]].state == pb.COURIER_STATE_OFFLINE
     ]
     departed_numbers, departed_cells = np.array(departed, np.int64).reshape(-1, 2).T
     return np.concatenate([numbers, departed_numbers]), np.concatenate([cells, departed_cells])
@@ -203,7 +200,7 @@ def _find_occupied_couriers(state: MarketState, job_ids: set[str]) -> Ints:
     return np.array(numbers, np.int64)
 
 
-def _pickup_cell(job: job_pb.Job, policy: policy_pb.SurgePolicy) -> int:
+def _pickup_cell(job: pb.Job, policy: pb.SurgePolicy) -> int:
     """Return the H3 cell that contains a job's pickup."""
     pickup = job.stops[FIRST].place.position
     return cell_at(pickup.latitude, pickup.longitude, policy.resolution)
@@ -245,12 +242,12 @@ def surge_at(state: MarketState, kind: Kind, latitude: float, longitude: float, 
     zone_names = {zone.name for zone in zones.at(latitude, longitude)}
     for cap in policy.emergency_caps:
         if surge.percent > cap.cap_percent and _cap_applies(cap, zone_names, now_us):
-            why = build_reason(types_pb.REASON_CODE_EMERGENCY_CAP, Value(name=cap.reason))
+            why = build_reason(pb.REASON_CODE_EMERGENCY_CAP, Value(name=cap.reason))
             surge = replace(surge, percent=cap.cap_percent, why=why)
     return surge
 
 
-def _cap_applies(cap: policy_pb.EmergencyCap, zone_names: set[str], now_us: int) -> bool:
+def _cap_applies(cap: pb.EmergencyCap, zone_names: set[str], now_us: int) -> bool:
     has_begun = not cap.HasField("start_time") or timestamp_us(cap.start_time) <= now_us
     has_ended = cap.HasField("end_time") and timestamp_us(cap.end_time) <= now_us
     return has_begun and not has_ended and (not cap.zone or cap.zone in zone_names)

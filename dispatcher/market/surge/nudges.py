@@ -20,22 +20,19 @@ from dispatcher.market.travel.speeds import get_paces
 from dispatcher.pricing.surge import KINDS, SCALE, Kind
 from geo.positions.cells import cell_at, cell_name
 from geo.units import E7, Ints, from_e7_array
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # How long advice stays valid on top of the travel time, unless the policy's ``nudges`` table overrides it.
 DEFAULT_ADVICE_VALID_US = 10 * 60 * SECOND
 
-FOLLOWED = courier_pb.NUDGE_OUTCOME_FOLLOWED
-NOT_FOLLOWED = courier_pb.NUDGE_OUTCOME_NOT_FOLLOWED
-TOOK_JOB = courier_pb.NUDGE_OUTCOME_TOOK_JOB
-WENT_OFFLINE = courier_pb.NUDGE_OUTCOME_WENT_OFFLINE
-WITHOUT_JOB = (courier_pb.COURIER_STATE_FREE, courier_pb.COURIER_STATE_OFFERED)
+FOLLOWED = pb.NUDGE_OUTCOME_FOLLOWED
+NOT_FOLLOWED = pb.NUDGE_OUTCOME_NOT_FOLLOWED
+TOOK_JOB = pb.NUDGE_OUTCOME_TOOK_JOB
+WENT_OFFLINE = pb.NUDGE_OUTCOME_WENT_OFFLINE
+WITHOUT_JOB = (pb.COURIER_STATE_FREE, pb.COURIER_STATE_OFFERED)
 
 
-def check_advice_ticks(state: MarketState, policy: policy_pb.Policy) -> None:
+def check_advice_ticks(state: MarketState, policy: pb.Policy) -> None:
     """Raise PluginError if an advice plugin is configured but would never run because surge is disabled."""
     if state.plugins.advice is not None and not policy.HasField("surge"):
         raise PluginError(
@@ -69,9 +66,7 @@ def update_nudges(
         cell = cell_at(latitude[number] / E7, longitude[number] / E7, state.policy.surge.resolution)
         outcome = find_nudge_outcome(state, nudge, cell_name(cell), now_us)
         if outcome is not None:
-            drafts.add(
-                nudge_closed=events_pb.NudgeClosed(nudge_id=nudge.nudge_id, courier_id=courier_id, outcome=outcome)
-            )
+            drafts.add(nudge_closed=pb.NudgeClosed(nudge_id=nudge.nudge_id, courier_id=courier_id, outcome=outcome))
 
     if gives_advice and state.surge.grid.cells.size:
         for kinds, courier_ids in _group_eligible_couriers(state, now_us, quarantined).items():
@@ -79,12 +74,10 @@ def update_nudges(
             _send_nudges(state, problem, kinds, now_us, drafts)
 
 
-def find_nudge_outcome(
-    state: MarketState, nudge: courier_pb.Nudge, cell: str, now_us: int
-) -> courier_pb.NudgeOutcome.ValueType | None:
+def find_nudge_outcome(state: MarketState, nudge: pb.Nudge, cell: str, now_us: int) -> pb.NudgeOutcome.ValueType | None:
     """Return a nudge's outcome given the courier's current ``cell``, or None if it is still open."""
     courier = state.couriers[nudge.courier_id]
-    if courier.state == courier_pb.COURIER_STATE_OFFLINE:
+    if courier.state == pb.COURIER_STATE_OFFLINE:
         return WENT_OFFLINE
     if courier.state not in WITHOUT_JOB:
         return TOOK_JOB
@@ -114,17 +107,17 @@ def _send_nudges(
             continue  # already there, so the nudge would wrongly count as followed
 
         valid_us = duration_us(policy.nudges.valid_for) or (travel_us + DEFAULT_ADVICE_VALID_US)
-        nudge = courier_pb.Nudge(
+        nudge = pb.Nudge(
             courier_id=problem.courier_ids[row],
-            kind=courier_pb.NUDGE_KIND_SURGE,
+            kind=pb.NUDGE_KIND_SURGE,
             cell=cell_name(cell),
-            centre=types_pb.Position(latitude=place[0], longitude=place[1]),
+            centre=pb.Position(latitude=place[0], longitude=place[1]),
             multiplier_percent=state.surge.grid.get_percent(cell, kinds),
             travel_duration=duration(travel_us),
             expire_time=timestamp(now_us + valid_us),
             policy_version=policy.version,
         )
-        event = drafts.add(nudge_sent=events_pb.NudgeSent(nudge=nudge))
+        event = drafts.add(nudge_sent=pb.NudgeSent(nudge=nudge))
         event.nudge_sent.nudge.nudge_id = drafts.new_id("nudge", event)
 
 
@@ -163,7 +156,7 @@ def _group_eligible_couriers(
     groups: dict[tuple[Kind, ...], list[str]] = {}
     for courier_id, courier in state.couriers.items():
         is_eligible = (
-            courier.state == courier_pb.COURIER_STATE_FREE
+            courier.state == pb.COURIER_STATE_FREE
             and not courier.closing
             and not courier.hourly_wage
             and courier_id not in state.nudges.open

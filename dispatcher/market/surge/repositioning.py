@@ -16,7 +16,7 @@ from dispatcher.pricing.surge import NO_SURGE_PERCENT
 from geo.positions.cells import cell_centre, cells_at
 from geo.travel.models import TravelTime
 from geo.units import Floats, Ints, Point
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
 # Maximum number of cells to consider per courier. This keeps ticks fast when demand is spread over many cells.
 NEAREST_CELLS = 256
@@ -52,7 +52,7 @@ class AdviceProblem:
     demand: Floats
     supply: Floats
     surge_percent: Ints
-    _policy: policy_pb.Policy = field(repr=False)
+    _policy: pb.Policy = field(repr=False)
     _travel: TravelTime = field(repr=False)
     _paces: Floats = field(repr=False)
 

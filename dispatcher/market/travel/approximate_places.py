@@ -8,14 +8,14 @@ from dispatcher.market.state.market import MarketState
 from geo.positions.cells import AREA_RESOLUTION, cell_at, cell_centre
 from geo.travel.models import Planar, scalar_great_circle_m
 from geo.units import Point
-from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import pb
 
 # A stop can be about this far from its area's centre, so the direction to any closer centre would be misleading.
 NEAR_M = 1500
-DIRECTIONS = offer_pb.Direction.values()[1:]
+DIRECTIONS = pb.Direction.values()[1:]
 
 
-def fill_rough_place(place: offer_pb.RoughPlace, state: MarketState, pickup: Point, stop: Point) -> None:
+def fill_rough_place(place: pb.RoughPlace, state: MarketState, pickup: Point, stop: Point) -> None:
     """Fill in a stop's zone and area. Direction and distance refer to the area's centre, to hide the exact location."""
     if state.zones.zones:
         place.zone = state.zones.area_name(*stop) or ""

@@ -22,8 +22,7 @@ from dispatcher.market.travel.whereabouts import TRAIL_GAP_US, build_stop_area, 
 from dispatcher.policy.defaults import home_m
 from geo.travel.models import scalar_great_circle_m
 from geo.units import E7, Point, Whole, round_to_grid_e7, to_e7
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import tracking_pb2 as tracking_pb
+from gig.v1 import pb
 from matching.problem import Problem
 
 # Decimal places kept in a normal position, for a precision of about 10 m.
@@ -93,7 +92,7 @@ def _find_reached_door(state: MarketState, courier_id: str, job_id: str, here: P
     return door if stop.HasField("arrive_time") or _has_driven(state, job, here) else None
 
 
-def _has_driven(state: MarketState, job: job_pb.Job, here: Point) -> bool:
+def _has_driven(state: MarketState, job: pb.Job, here: Point) -> bool:
     """Return whether a courier is at least LEFT_STOP_M from their last stop, or from where they accepted the job."""
     starts = [state.clocks[job.courier_id].position]
     if state.phones is not None and job.state == lifecycle.ASSIGNED:
@@ -105,7 +104,7 @@ def _has_driven(state: MarketState, job: job_pb.Job, here: Point) -> bool:
     return all(scalar_great_circle_m(*start, *here) >= LEFT_STOP_M for start in starts)
 
 
-def disclose_to_client(state: MarketState, job: job_pb.Job, update: PositionUpdate | None) -> PositionUpdate | None:
+def disclose_to_client(state: MarketState, job: pb.Job, update: PositionUpdate | None) -> PositionUpdate | None:
     """Return the courier's latest position as shown to the job's client, or None if the job has no active courier."""
     if job.state not in lifecycle.HELD:
         return None
@@ -124,15 +123,13 @@ def disclose_to_client(state: MarketState, job: job_pb.Job, update: PositionUpda
     return PositionUpdate(*position.point, time_us)
 
 
-def disclose_to_recipient(
-    state: MarketState, job: job_pb.Job, client_view: job_pb.JobCourier
-) -> tracking_pb.TrackedCourier:
+def disclose_to_recipient(state: MarketState, job: pb.Job, client_view: pb.JobCourier) -> pb.TrackedCourier:
     """Restrict the client's view of a courier to what the job's recipient is allowed to see.
 
     The pickup and intermediate stops are other people's addresses, so the position is coarse until the courier is well
     clear of them all. It is also coarse near the courier's previous stop, which may belong to another job.
     """
-    view = tracking_pb.TrackedCourier(
+    view = pb.TrackedCourier(
         display_name=client_view.display_name,
         vehicle_type=client_view.vehicle_type,
         vehicle=client_view.vehicle if client_view.HasField("vehicle") else None,
@@ -142,7 +139,7 @@ def disclose_to_recipient(
     )
     route = get_route(job)
     dropoff = get_dropoff(job)
-    open_stops = sum(stop.state == job_pb.STOP_STATE_OPEN for stop in route[1 : route.index(dropoff)])
+    open_stops = sum(stop.state == pb.STOP_STATE_OPEN for stop in route[1 : route.index(dropoff)])
     if job.state == lifecycle.PICKED_UP:
         view.stops_before = client_view.stops_before + open_stops
     if not client_view.HasField("position"):

@@ -16,11 +16,9 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.plans import route_metres
 from dispatcher.pricing.tariffs import BASIS_POINTS
 from geo.units import Point
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1.job_pb2 import STOP_STATE_SERVED
+from gig.v1 import pb
 
-Event = events_pb.Event
+Event = pb.Event
 _EARLY_ENDS = frozenset({"job_cancelled", "job_released", "job_failed"})
 _LEG_ENDS = _EARLY_ENDS | {"courier_arrived", "job_picked_up", "stop_reported", "job_completed", "job_handed_over"}
 
@@ -68,7 +66,7 @@ def _end_leg_at_phone(state: MarketState, event: Event, kind: str, live: Live) -
         event.driven.progress_basis_points = round(BASIS_POINTS * (1 - remaining_distance / whole_distance))
 
 
-def count_leg(state: MarketState, event: Event, courier: courier_pb.Courier, end: Point, at_us: int) -> None:
+def count_leg(state: MarketState, event: Event, courier: pb.Courier, end: Point, at_us: int) -> None:
     """Record the leg to ``end``, reached at ``at_us``. Positions older than the last counted one add no distance."""
     clock = state.clocks[courier.courier_id]
     share = event.driven.progress_basis_points / BASIS_POINTS
@@ -84,7 +82,7 @@ def count_leg(state: MarketState, event: Event, courier: courier_pb.Courier, end
         at_us = clock.position_us
 
     # Events written by earlier versions have no ``driven`` field and must not be modified.
-    leg = event.driven if event.HasField("driven") else events_pb.DrivenLeg()
+    leg = event.driven if event.HasField("driven") else pb.DrivenLeg()
     if courier.job_ids and not leg.HasField("metres"):
         job_id = ""
         if event.HasField("driven") and is_new:
@@ -96,7 +94,7 @@ def count_leg(state: MarketState, event: Event, courier: courier_pb.Courier, end
     clock.position_us = at_us
 
 
-def count_leg_so_far(state: MarketState, event: Event, courier: courier_pb.Courier, confirmed_us: int = 0) -> None:
+def count_leg_so_far(state: MarketState, event: Event, courier: pb.Courier, confirmed_us: int = 0) -> None:
     """Record the leg up to the courier's last logged position, before their jobs change.
 
     Pass ``confirmed_us`` if the courier is known to have still been there at a later time.
@@ -107,7 +105,7 @@ def count_leg_so_far(state: MarketState, event: Event, courier: courier_pb.Couri
     count_leg(state, event, courier, columns.last_point(number), at_us)
 
 
-def _get_next_point(state: MarketState, courier: courier_pb.Courier) -> Point:
+def _get_next_point(state: MarketState, courier: pb.Courier) -> Point:
     """Return the position of a courier's next stop, or their last counted position if the plan is empty."""
     if not courier.plan:
         return state.clocks[courier.courier_id].position
@@ -116,17 +114,15 @@ def _get_next_point(state: MarketState, courier: courier_pb.Courier) -> Point:
     return to_point(get_stop(state.jobs[stop.job_id], stop.stop_id).place.position)
 
 
-def _fill_leg(
-    state: MarketState, courier: courier_pb.Courier, end: Point, leg: events_pb.DrivenLeg, job_id: str = ""
-) -> None:
+def _fill_leg(state: MarketState, courier: pb.Courier, end: Point, leg: pb.DrivenLeg, job_id: str = "") -> None:
     """Measure the leg to ``end``, via any of the job's stops that were just served without being reported."""
     here = state.clocks[courier.courier_id].position
     plan = courier.plan[:]
     to_collect = {stop.job_id for stop in plan if stop.purpose in (PICKUP, HANDOVER)}
-    is_loaded = courier.state == courier_pb.COURIER_STATE_WITH_JOB and not to_collect.issuperset(courier.job_ids)
+    is_loaded = courier.state == pb.COURIER_STATE_WITH_JOB and not to_collect.issuperset(courier.job_ids)
 
     stops = (get_stop(state.jobs[job_id], stop.stop_id) for stop in plan if stop.job_id == job_id)
-    waypoints = [to_point(stop.place.position) for stop in stops if stop.state == STOP_STATE_SERVED]
+    waypoints = [to_point(stop.place.position) for stop in stops if stop.state == pb.STOP_STATE_SERVED]
 
     for there in [*waypoints, end]:
         metres = route_metres(state, courier.courier_id, here, there)

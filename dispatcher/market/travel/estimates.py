@@ -19,13 +19,13 @@ from dispatcher.market.job_model.promises import (
 from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, PARCEL, deadline_us, unreported_ready_us
 from dispatcher.market.state.arrivals import EstimateInputs
 from dispatcher.market.state.market import MarketState
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 
 # The share of arrivals that falls in each tail, outside the prediction interval.
 TAIL_SHARE = 0.1
 
 
-def _build_inputs(state: MarketState, job: job_pb.Job, queued_us: int) -> EstimateInputs:
+def _build_inputs(state: MarketState, job: pb.Job, queued_us: int) -> EstimateInputs:
     trip = build_trip(job, state.job_rules)
     if trip.times[FIRST].begun_us < queued_us:
         trip = build_trip(job, state.job_rules, queued_us)
@@ -35,7 +35,7 @@ def _build_inputs(state: MarketState, job: job_pb.Job, queued_us: int) -> Estima
     return EstimateInputs(trip.visits[FIRST].point, queued_us, direct_us - trip.ride_us, direct_us)
 
 
-def estimate_arrival(state: MarketState, job: job_pb.Job, now_us: int) -> None:
+def estimate_arrival(state: MarketState, job: pb.Job, now_us: int) -> None:
     """Fill in ``job.arrival`` for a priced job. Leave it empty unless the policy sets ``promise.probability``."""
     job.ClearField("arrival")
     matching = state.policy.matching
@@ -78,12 +78,12 @@ def estimate_arrival(state: MarketState, job: job_pb.Job, now_us: int) -> None:
         set_time(field, -(-clamped_us // SECOND) * SECOND)  # round up to a whole second
 
 
-def _get_arrival_fields(job: job_pb.Job) -> tuple[Timestamp, ...]:
+def _get_arrival_fields(job: pb.Job) -> tuple[Timestamp, ...]:
     arrival = job.arrival
     return arrival.early_time, arrival.median_time, arrival.late_time, arrival.promise_time
 
 
-def move_arrival(state: MarketState, job: job_pb.Job, changed_job: job_pb.Job, now_us: int) -> None:
+def move_arrival(state: MarketState, job: pb.Job, changed_job: pb.Job, now_us: int) -> None:
     """Shift a changed job's estimate by the change in its direct arrival time."""
     if not job.HasField("arrival"):
         return
@@ -101,7 +101,7 @@ def move_arrival(state: MarketState, job: job_pb.Job, changed_job: job_pb.Job, n
     follow_ready_time(state, changed_job, reported_delay_us(state, job))
 
 
-def reported_delay_us(state: MarketState, job: job_pb.Job) -> int:
+def reported_delay_us(state: MarketState, job: pb.Job) -> int:
     """Return how much the reported ready time delays the job's direct arrival; negative if the goods are early."""
     if not job.HasField("ready_time"):
         return 0
@@ -112,7 +112,7 @@ def reported_delay_us(state: MarketState, job: job_pb.Job) -> int:
     return reported_trip.times[LAST].begun_us - unreported_trip.times[LAST].begun_us
 
 
-def follow_ready_time(state: MarketState, job: job_pb.Job, earlier_delay_us: int) -> None:
+def follow_ready_time(state: MarketState, job: pb.Job, earlier_delay_us: int) -> None:
     """Shift the median and prediction interval, but not the promise, after a job's ready time changes.
 
     ``earlier_delay_us`` is the result of ``reported_delay_us`` before the change, which the estimate already includes.
@@ -125,7 +125,7 @@ def follow_ready_time(state: MarketState, job: job_pb.Job, earlier_delay_us: int
         set_time(field, timestamp_us(field) + delay_us)
 
 
-def _unshifted_median_us(state: MarketState, job: job_pb.Job) -> int:
+def _unshifted_median_us(state: MarketState, job: pb.Job) -> int:
     """Return the estimated median without the shift from reported ready times.
 
     The promise was derived from this median, so the estimator measures its errors against it.
@@ -133,7 +133,7 @@ def _unshifted_median_us(state: MarketState, job: job_pb.Job) -> int:
     return timestamp_us(job.arrival.median_time) - reported_delay_us(state, job)
 
 
-def track_arrival(state: MarketState, job: job_pb.Job) -> None:
+def track_arrival(state: MarketState, job: pb.Job) -> None:
     """Start tracking a newly queued job so that the estimator can learn from its arrival. Parcels are not tracked."""
     if job.HasField("arrival") and job.goods != PARCEL and job.job_id not in state.learned.arrivals.open:
         state.learned.arrivals.begin(
@@ -141,7 +141,7 @@ def track_arrival(state: MarketState, job: job_pb.Job) -> None:
         )
 
 
-def learn_arrival(state: MarketState, job: job_pb.Job) -> None:
+def learn_arrival(state: MarketState, job: pb.Job) -> None:
     """Stop tracking a job that has ended, and train the estimator on it if the courier completed the original trip."""
     tracked_job = state.learned.arrivals.open.get(job.job_id)
     if tracked_job is None:

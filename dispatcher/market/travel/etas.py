@@ -24,10 +24,7 @@ from dispatcher.market.travel.disclosure import disclose_position
 from dispatcher.market.travel.speeds import get_nominal_pace, get_traffic_factor, get_travel_model
 from dispatcher.market.travel.stop_times import estimate_visit
 from geo.units import Point
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import pb
 
 # ETAs are rounded to this step.
 ETA_STEP_US = 10 * SECOND
@@ -106,17 +103,17 @@ def add_later_jobs_delay(
     return delayed_times
 
 
-def _get_delay_kind(stop: StopKey) -> job_pb.StopPurpose.ValueType:
+def _get_delay_kind(stop: StopKey) -> pb.StopPurpose.ValueType:
     """Return the category used for a stop's delay statistics. Every stop after the pickup counts as a drop-off."""
-    return job_pb.STOP_PURPOSE_PICKUP if stop.purpose == PICKUP else job_pb.STOP_PURPOSE_DROPOFF
+    return pb.STOP_PURPOSE_PICKUP if stop.purpose == PICKUP else pb.STOP_PURPOSE_DROPOFF
 
 
-def compute_spare_s(job: job_pb.Job, dropoff_us: int) -> int:
+def compute_spare_s(job: pb.Job, dropoff_us: int) -> int:
     """Return a job's slack: how many seconds later jobs can delay it without breaking its promise."""
     return min(max(promise_us(job) - dropoff_us, 0) // SECOND, MAX_SPARE_S)
 
 
-def compute_departure_us(state: MarketState, courier: courier_pb.Courier, position_us: int) -> int:
+def compute_departure_us(state: MarketState, courier: pb.Courier, position_us: int) -> int:
     """Return when a courier sets off for their next stop from the position recorded at ``position_us``."""
     return max(position_us, state.clocks[courier.courier_id].counted_until_us)
 
@@ -126,9 +123,7 @@ def eta_to_timestamp(eta_us: int, now_us: int) -> Timestamp | None:
     return timestamp(eta_us) if eta_us - now_us < MAX_ETA_US else None
 
 
-def fill_accepted_times(
-    answer: events_pb.OfferAnswered, state: MarketState, offer: offer_pb.Offer, now_us: int
-) -> None:
+def fill_accepted_times(answer: pb.OfferAnswered, state: MarketState, offer: pb.Offer, now_us: int) -> None:
     """Add the pickup and drop-off ETAs to announce to clients when an offer is accepted, one entry per job."""
     courier = state.couriers[offer.courier_id]
     stops = _list_open_stops(state, offer, set(answer.job_ids))
@@ -153,7 +148,7 @@ def fill_accepted_times(
                 set_time(field, now_us + round((eta_us - now_us) / ETA_STEP_US) * ETA_STEP_US)
 
 
-def _list_open_stops(state: MarketState, offer: offer_pb.Offer, job_ids: Collection[str]) -> list[Visit]:
+def _list_open_stops(state: MarketState, offer: pb.Offer, job_ids: Collection[str]) -> list[Visit]:
     """Return the courier's remaining stops once they accept these jobs from the offer."""
     return [
         state.visit(stop)
@@ -163,7 +158,7 @@ def _list_open_stops(state: MarketState, offer: offer_pb.Offer, job_ids: Collect
 
 
 def _compute_plan_times(
-    state: MarketState, courier: courier_pb.Courier, stops: Sequence[Visit], here: Point, now_us: int
+    state: MarketState, courier: pb.Courier, stops: Sequence[Visit], here: Point, now_us: int
 ) -> dict[StopKey, int]:
     """Return the ETA for each stop in a plan, taking ``here`` as the courier's last logged position."""
     position_us = state.columns.position_us.item(state.courier_index[courier.courier_id])
@@ -183,7 +178,7 @@ def _compute_plan_times(
 # --- Learning
 
 
-def learn_leg(state: MarketState, job: job_pb.Job, visit: Visit, at_us: int, *, is_arrival: bool) -> None:
+def learn_leg(state: MarketState, job: pb.Job, visit: Visit, at_us: int, *, is_arrival: bool) -> None:
     """Measure the leg to a stop, and update the long-run fit and the traffic factor.
 
     Call this before moving the courier. ``at_us`` is their arrival time if ``is_arrival``, otherwise their finish time.
@@ -215,7 +210,7 @@ def learn_leg(state: MarketState, job: job_pb.Job, visit: Visit, at_us: int, *, 
         traffic.add_leg(state.courier_index[job.courier_id], actual_s / nominal_s, state.time_us, travel.min_slow_legs)
 
 
-def learn_delays(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer) -> None:
+def learn_delays(state: MarketState, courier: pb.Courier, offer: pb.Offer) -> None:
     """Record how much an accepted offer delays the current plan's stops, and start timing the new waits.
 
     Call this before updating the courier.
@@ -243,7 +238,7 @@ def learn_delays(state: MarketState, courier: courier_pb.Courier, offer: offer_p
     state.learned.delays.change_plan(number, find_awaited_stops(new_times, spare_by_job), state.time_us)
 
 
-def count_waits(state: MarketState, courier: courier_pb.Courier, number: int) -> None:
+def count_waits(state: MarketState, courier: pb.Courier, number: int) -> None:
     """Update the wait statistics for a courier's jobs after a plan change. ``number`` is the courier number."""
     state.learned.delays.change_plan(
         number, find_awaited_stops(courier.plan, _get_spare_by_job(state, number)), state.time_us

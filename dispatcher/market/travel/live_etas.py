@@ -27,7 +27,7 @@ from dispatcher.market.travel.whereabouts import is_at_door, is_ride_pickup
 from geo.positions.presence import Sightings
 from geo.travel.models import great_circle_m, scalar_great_circle_m
 from geo.units import Floats, Point
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 
 # A courier within this many metres of a stop is considered to be there.
 AT_STOP_M = 150.0
@@ -55,7 +55,7 @@ class View:
         as_planned: Whether this is an operator's view, with the exact position and no allowance for later jobs.
     """
 
-    job: job_pb.Job
+    job: pb.Job
     position: DisclosedPosition
     seen_us: int
     stops: list[StopKey]
@@ -67,7 +67,7 @@ class View:
 
 def build_view(
     state: MarketState,
-    job: job_pb.Job,
+    job: pb.Job,
     here: Point,
     seen_us: int,
     get_trail: Callable[[int], Sightings],
@@ -134,7 +134,7 @@ def is_stale(state: MarketState, seen_us: int, now_us: int) -> bool:
 # --- Late pickups
 
 
-def estimate_pickup_delay_us(state: MarketState, job: job_pb.Job, now_us: int) -> int:
+def estimate_pickup_delay_us(state: MarketState, job: pb.Job, now_us: int) -> int:
     """Return how much later the client's pickup ETA is than the announced time, or 0 if unknown.
 
     The ETA is measured from the latest GPS fix, so a silent phone adds no delay until that ETA has passed.
@@ -157,7 +157,7 @@ def estimate_pickup_delay_us(state: MarketState, job: job_pb.Job, now_us: int) -
     return max(eta_us - timestamp_us(job.announced_pickup_time), 0) if eta_to_timestamp(eta_us, now_us) else 0
 
 
-def measure_unseen_us(state: MarketState, job: job_pb.Job, now_us: int) -> int:
+def measure_unseen_us(state: MarketState, job: pb.Job, now_us: int) -> int:
     """Return how long the client has seen no new position of a courier who should be on the way to the pickup."""
     if state.phones is None or job.state != lifecycle.ASSIGNED or ready_us(job) > now_us:
         return 0
@@ -166,7 +166,7 @@ def measure_unseen_us(state: MarketState, job: job_pb.Job, now_us: int) -> int:
     return now_us - max(fix.time_us if fix else 0, timestamp_us(job.assign_time))
 
 
-def came_no_nearer(state: MarketState, job: job_pb.Job, delay_us: int, now_us: int) -> bool:
+def came_no_nearer(state: MarketState, job: pb.Job, delay_us: int, now_us: int) -> bool:
     """Return whether GPS shows that a courier has lost time without approaching their next stop.
 
     This uses exact positions, so it must not affect what the client pays. ``delay_us`` is the estimated pickup delay.

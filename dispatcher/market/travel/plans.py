@@ -16,8 +16,7 @@ from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, PARCEL, StopKe
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.speeds import get_nominal_pace, get_pace, get_traffic_factors, get_travel_model
 from geo.units import Bools, Floats, Point
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from matching.loads import LOAD_FIELDS, Amounts
 
 # Column indices for plan rows. Positions are in degrees and times are in microseconds.
@@ -39,12 +38,12 @@ WIDTH = 14 + len(LOAD_FIELDS)
 LOAD = slice(14, WIDTH)  # the change in each load dimension
 
 
-def is_open_stop(state: MarketState, courier_id: str, stop: job_pb.PlanStop) -> bool:
+def is_open_stop(state: MarketState, courier_id: str, stop: pb.PlanStop) -> bool:
     """Return whether the courier still has to make this stop."""
     job = state.jobs.get(stop.job_id)
     if job is None or job.courier_id != courier_id or job.state not in lifecycle.HELD:
         return False
-    return get_stop(job, stop.stop_id).state == job_pb.STOP_STATE_OPEN
+    return get_stop(job, stop.stop_id).state == pb.STOP_STATE_OPEN
 
 
 def count_urgent_jobs(state: MarketState, job_ids: Iterable[str]) -> int:
@@ -52,12 +51,12 @@ def count_urgent_jobs(state: MarketState, job_ids: Iterable[str]) -> int:
     return sum(state.jobs[job_id].goods != PARCEL for job_id in job_ids)
 
 
-def arrived_us(state: MarketState, stop: StopKey | job_pb.PlanStop) -> int:
+def arrived_us(state: MarketState, stop: StopKey | pb.PlanStop) -> int:
     """Return the courier's reported arrival time at a stop, in market time, or 0 if there is none."""
     return timestamp_us(get_stop(state.jobs[stop.job_id], stop.stop_id).arrive_time)
 
 
-def replace_plan(state: MarketState, courier: courier_pb.Courier, stops: Sequence[job_pb.PlanStop]) -> None:
+def replace_plan(state: MarketState, courier: pb.Courier, stops: Sequence[pb.PlanStop]) -> None:
     """Replace a courier's plan with the given stops, skipping any that are no longer open."""
     del courier.plan[:]
     courier.plan.extend([stop for stop in stops[:] if is_open_stop(state, courier.courier_id, stop)])
@@ -65,14 +64,14 @@ def replace_plan(state: MarketState, courier: courier_pb.Courier, stops: Sequenc
         stop.purpose = state.visit(stop).key.purpose
 
 
-def drop_stops(courier: courier_pb.Courier, job_id: str, keep_ids: Collection[int] = ()) -> None:
+def drop_stops(courier: pb.Courier, job_id: str, keep_ids: Collection[int] = ()) -> None:
     """Remove a job's stops from a courier's plan, except for those in ``keep_ids``."""
     for stop in courier.plan[:]:
         if stop.job_id == job_id and stop.stop_id not in keep_ids:
             courier.plan.remove(stop)
 
 
-def count_optional_stops(state: MarketState, plan: Sequence[job_pb.PlanStop]) -> int:
+def count_optional_stops(state: MarketState, plan: Sequence[pb.PlanStop]) -> int:
     """Return how many stops at the start of a plan the courier could have passed without reporting them.
 
     Reporting an intermediate stop is optional unless it requires proof.
@@ -92,7 +91,7 @@ def route_metres(state: MarketState, courier_id: str, start: Point, end: Point) 
     return round(metres) if isfinite(metres) else 0
 
 
-def update_etas(state: MarketState, courier: courier_pb.Courier, here: Point, leaves_us: int) -> None:
+def update_etas(state: MarketState, courier: pb.Courier, here: Point, leaves_us: int) -> None:
     """Update every ETA in the plan, assuming that the courier leaves ``here`` at ``leaves_us`` (market time)."""
     plan = courier.plan[:]  # a list is faster to iterate over than a repeated field
     visits = list(map(state.visit, plan))
@@ -107,12 +106,12 @@ def update_etas(state: MarketState, courier: courier_pb.Courier, here: Point, le
         set_time(stop.expected_time, times.begun_us)
 
 
-def left_us(state: MarketState, stop: job_pb.PlanStop) -> int:
+def left_us(state: MarketState, stop: pb.PlanStop) -> int:
     """Return when the courier is expected to leave a planned stop, in market time."""
     return timestamp_us(stop.expected_time) + state.visit(stop).stay_us
 
 
-def find_overdue_stops(state: MarketState, by_us: int) -> dict[int, job_pb.PlanStop]:
+def find_overdue_stops(state: MarketState, by_us: int) -> dict[int, pb.PlanStop]:
     """Map courier numbers to their next stop that requires a report, if they were due to leave it by ``by_us``."""
     columns = state.columns
     overdue = {}
@@ -135,7 +134,7 @@ def get_plan_rows(state: MarketState, number: int) -> Floats:
     return cache[number]
 
 
-def _build_rows(state: MarketState, courier: courier_pb.Courier) -> Floats:
+def _build_rows(state: MarketState, courier: pb.Courier) -> Floats:
     rows = np.zeros((len(courier.plan), WIDTH))
     pickup_indexes: dict[str, int] = {}
     previous_indexes: dict[str, int] = {}
@@ -204,7 +203,7 @@ def _compute_nominal_end_us(state: MarketState, courier_id: str) -> int:
     return last.left_us
 
 
-def write_plan_columns(state: MarketState, courier: courier_pb.Courier, number: int) -> None:
+def write_plan_columns(state: MarketState, courier: pb.Courier, number: int) -> None:
     """Copy a courier's next ETA, and their plan's end position and time, to ``state.columns``."""
     if not courier.plan:
         state.columns.set_plan(number, 0, None, 0)

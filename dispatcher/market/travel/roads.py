@@ -28,10 +28,7 @@ from dispatcher.policy.defaults import STREET_DISTANCE_M, street_distance_m
 from geo.travel.models import PROFILE_MPS, HourlyTravel, Profile, scalar_great_circle_m
 from geo.travel.roads.model import Roads, Route, RouteQuery, by_profile, uses_roads
 from geo.units import Point
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # --- Legs for prices and offers
 
@@ -41,17 +38,17 @@ class MeasuredLeg(NamedTuple):
 
     metres: float
     seconds: float
-    source: job_pb.TripSource.ValueType
+    source: pb.TripSource.ValueType
 
 
-def get_priced_profile(roads: Roads, job: job_pb.Job) -> Profile:
+def get_priced_profile(roads: Roads, job: pb.Job) -> Profile:
     """Return the routing profile that was used to price a job."""
     if job.priced_vehicle and PROFILES[job.priced_vehicle] in roads.profiles:
         return PROFILES[job.priced_vehicle]
     return roads.profiles[0] if roads.profiles else Profile.CAR
 
 
-def choose_priced_vehicle(state: MarketState, job: job_pb.Job) -> types_pb.VehicleType.ValueType:
+def choose_priced_vehicle(state: MarketState, job: pb.Job) -> pb.VehicleType.ValueType:
     """Choose the vehicle type used to price a job: the first that can get near every stop and has a complete route.
 
     Falls back to the first type that can get near every stop, and then to the preferred type.
@@ -72,26 +69,26 @@ def choose_priced_vehicle(state: MarketState, job: job_pb.Job) -> types_pb.Vehic
     return next(iter(vehicles.values()))
 
 
-def _find_pricing_vehicles(state: MarketState, job: job_pb.Job) -> dict[Profile, types_pb.VehicleType.ValueType]:
+def _find_pricing_vehicles(state: MarketState, job: pb.Job) -> dict[Profile, pb.VehicleType.ValueType]:
     """Return a vehicle type for each profile that can price a job. The job's or policy's type comes first."""
     carriers = find_carriers(state, job)
     if not state.policy.travel.priced_vehicle:
-        carriers.update(job.vehicle_types or [types_pb.VEHICLE_TYPE_CAR])
+        carriers.update(job.vehicle_types or [pb.VEHICLE_TYPE_CAR])
 
     candidates = [vehicle for vehicle in PROFILES if vehicle in carriers and PROFILES[vehicle] in state.roads.profiles]
     if not candidates:
-        return {state.roads.profiles[0]: types_pb.VEHICLE_TYPE_UNSPECIFIED}
+        return {state.roads.profiles[0]: pb.VEHICLE_TYPE_UNSPECIFIED}
 
     preferred_vehicle = job.priced_vehicle or state.policy.travel.priced_vehicle
     candidates.sort(key=lambda vehicle: vehicle != preferred_vehicle)
 
-    vehicles: dict[Profile, types_pb.VehicleType.ValueType] = {}
+    vehicles: dict[Profile, pb.VehicleType.ValueType] = {}
     for vehicle in candidates:
         vehicles.setdefault(PROFILES[vehicle], vehicle)
     return vehicles
 
 
-def build_route_query(start: Point, end: Point, profile: Profile, job: job_pb.Job | None) -> RouteQuery:
+def build_route_query(start: Point, end: Point, profile: Profile, job: pb.Job | None) -> RouteQuery:
     """Build the route query for a leg. Endpoints that are stops of ``job`` include their address labels."""
     stops = get_route(job) if job else []
     labels = {to_point(stop.place.position): stop.place.label for stop in stops}
@@ -99,7 +96,7 @@ def build_route_query(start: Point, end: Point, profile: Profile, job: job_pb.Jo
 
 
 def measure_leg(
-    state: MarketState, start: Point, end: Point, profile: Profile, at_us: int, job: job_pb.Job | None = None
+    state: MarketState, start: Point, end: Point, profile: Profile, at_us: int, job: pb.Job | None = None
 ) -> MeasuredLeg:
     """Measure a leg at a routing profile's typical speed, applying the travel model's corrections.
 
@@ -117,12 +114,12 @@ def measure_leg(
     roads = state.roads
     at_s = at_us / SECOND
     if not roads.profiles:
-        return MeasuredLeg(*state.travel.leg(*start, *end, at_s), job_pb.TRIP_SOURCE_UNSPECIFIED)
+        return MeasuredLeg(*state.travel.leg(*start, *end, at_s), pb.TRIP_SOURCE_UNSPECIFIED)
 
     metres, seconds = by_profile(state.travel, profile).leg(*start, *end, at_s)
     seconds *= PROFILE_MPS.item(Profile.CAR) / PROFILE_MPS.item(profile)
     has_table = roads.table is not None and uses_roads(state.travel)
-    leg = MeasuredLeg(metres, seconds, job_pb.TRIP_SOURCE_TABLE if has_table else job_pb.TRIP_SOURCE_STRAIGHT_LINE)
+    leg = MeasuredLeg(metres, seconds, pb.TRIP_SOURCE_TABLE if has_table else pb.TRIP_SOURCE_STRAIGHT_LINE)
     if isinf(metres):
         return leg
 
@@ -135,7 +132,7 @@ def measure_leg(
 
     if route is not None:
         factor = state.travel.speed_factor(at_s) if isinstance(state.travel, HourlyTravel) else 1.0
-        leg = MeasuredLeg(route.metres, route.seconds / factor, job_pb.TRIP_SOURCE_ROUTER)
+        leg = MeasuredLeg(route.metres, route.seconds / factor, pb.TRIP_SOURCE_ROUTER)
     else:  # the table already includes the straight line outside the map
         leg = MeasuredLeg(metres - off_map_m, seconds - off_map_m * seconds_per_m, leg.source)
     return _add_off_map_part(state, leg, scalar_great_circle_m(*start, *end), off_map_m, seconds_per_m)
@@ -163,7 +160,7 @@ def _add_off_map_part(
 
     circuity = state.policy.travel.straight_line.circuity or DEFAULT_STRAIGHT_LINE.circuity
     added_m = max(circuity * min(off_map_m, straight_m), straight_m - metres)
-    return MeasuredLeg(metres + added_m, seconds + added_m * seconds_per_m, job_pb.TRIP_SOURCE_OFF_MAP)
+    return MeasuredLeg(metres + added_m, seconds + added_m * seconds_per_m, pb.TRIP_SOURCE_OFF_MAP)
 
 
 def _measure_street_distances(roads: Roads, query: RouteQuery, route: Route | None) -> tuple[float, float]:
@@ -177,9 +174,9 @@ def _measure_street_distances(roads: Roads, query: RouteQuery, route: Route | No
     return table.street_distance_m(*query.start), table.street_distance_m(*query.end)
 
 
-def used_routing_fallback(roads: Roads, job: job_pb.Job) -> bool:
+def used_routing_fallback(roads: Roads, job: pb.Job) -> bool:
     """Return whether a job's trip fell back to the table or a straight line even though its profile has a router."""
-    is_fallback = job.trip_source in (job_pb.TRIP_SOURCE_TABLE, job_pb.TRIP_SOURCE_STRAIGHT_LINE)
+    is_fallback = job.trip_source in (pb.TRIP_SOURCE_TABLE, pb.TRIP_SOURCE_STRAIGHT_LINE)
     return is_fallback and get_priced_profile(roads, job) in roads.router_profiles
 
 
@@ -196,7 +193,7 @@ def find_routed_pickup(
     return metres, seconds * at_model_speed * get_pace(state, courier_id, at_us)
 
 
-def courier_legs_us(state: MarketState, job: job_pb.Job, courier_id: str, at_us: int, pace: float = 0.0) -> list[int]:
+def courier_legs_us(state: MarketState, job: pb.Job, courier_id: str, at_us: int, pace: float = 0.0) -> list[int]:
     """Return a courier's driving time to each of a job's stops (0 for the first), ignoring their other jobs.
 
     A non-zero ``pace`` overrides the courier's own.
@@ -215,7 +212,7 @@ def courier_legs_us(state: MarketState, job: job_pb.Job, courier_id: str, at_us:
 # --- Checks
 
 
-def check_streets(state: MarketState, job: job_pb.Job, exempt_points: Collection[Point]) -> None:
+def check_streets(state: MarketState, job: pb.Job, exempt_points: Collection[Point]) -> None:
     """Raise InvalidField unless some vehicle can get within the policy's distance limit of every non-exempt stop."""
     ranks = []
     for profile in _find_pricing_vehicles(state, job):
@@ -232,7 +229,7 @@ def check_streets(state: MarketState, job: job_pb.Job, exempt_points: Collection
 
 
 def _find_far_stop(
-    state: MarketState, job: job_pb.Job, profile: Profile, exempt_points: Collection[Point] = ()
+    state: MarketState, job: pb.Job, profile: Profile, exempt_points: Collection[Point] = ()
 ) -> int | None:
     """Return the rank of the first non-exempt stop that is too far from a profile's streets, or None."""
     roads = state.roads
@@ -252,12 +249,12 @@ def _find_far_stop(
     return None
 
 
-def lacks_route(state: MarketState, job: job_pb.Job) -> bool:
+def lacks_route(state: MarketState, job: pb.Job) -> bool:
     """Return whether any of a job's stops is unreachable with its courier's vehicle."""
     return MAX_DURATION_US in courier_legs_us(state, job, job.courier_id, state.time_us)
 
 
-def check_roads(policy: policy_pb.Policy, roads: Roads) -> None:
+def check_roads(policy: pb.Policy, roads: Roads) -> None:
     """Raise PolicyError if a policy requires a road network that the market has not loaded."""
     if not policy.travel.HasField("roads"):
         return
@@ -277,7 +274,7 @@ def check_roads(policy: policy_pb.Policy, roads: Roads) -> None:
 
 
 @contextmanager
-def use_logged_legs(roads: Roads, event: events_pb.Event) -> Iterator[None]:
+def use_logged_legs(roads: Roads, event: pb.Event) -> Iterator[None]:
     """Reuse an event's logged legs while the event is applied, then record any new table lookups in the event."""
     legs = {leg.checksum: (leg.metres, leg.seconds) for leg in event.road_legs}
     roads.logged = legs

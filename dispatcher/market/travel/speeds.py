@@ -16,16 +16,16 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rounds import vehicle_mask
 from geo.travel.models import Profile, TravelTime
 from geo.units import Floats, Ints
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # The routing profile for each vehicle type, in order of preference for pricing a job.
-PROFILES: dict[types_pb.VehicleType.ValueType, Profile] = {
-    types_pb.VEHICLE_TYPE_CAR: Profile.CAR,
-    types_pb.VEHICLE_TYPE_VAN: Profile.CAR,
-    types_pb.VEHICLE_TYPE_MOTORCYCLE: Profile.CAR,
-    types_pb.VEHICLE_TYPE_BICYCLE: Profile.BICYCLE,
-    types_pb.VEHICLE_TYPE_CARGO_BIKE: Profile.BICYCLE,
-    types_pb.VEHICLE_TYPE_FOOT: Profile.FOOT,
+PROFILES: dict[pb.VehicleType.ValueType, Profile] = {
+    pb.VEHICLE_TYPE_CAR: Profile.CAR,
+    pb.VEHICLE_TYPE_VAN: Profile.CAR,
+    pb.VEHICLE_TYPE_MOTORCYCLE: Profile.CAR,
+    pb.VEHICLE_TYPE_BICYCLE: Profile.BICYCLE,
+    pb.VEHICLE_TYPE_CARGO_BIKE: Profile.BICYCLE,
+    pb.VEHICLE_TYPE_FOOT: Profile.FOOT,
 }
 
 # --- Profiles

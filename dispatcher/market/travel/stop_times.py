@@ -15,19 +15,17 @@ from dispatcher.pricing.terms import estimates_meals
 from geo.positions.cells import square_at
 from geo.travel.models import local_hour
 from geo.units import Point
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
-DELIVERY = types_pb.JOB_KIND_DELIVERY
-RIDE = types_pb.JOB_KIND_RIDE
-PREPARATION = snapshot_pb.LEARNED_TIME_PREPARATION
-GOODS_PICKUP = snapshot_pb.LEARNED_TIME_GOODS_PICKUP
+DELIVERY = pb.JOB_KIND_DELIVERY
+RIDE = pb.JOB_KIND_RIDE
+PREPARATION = pb.LEARNED_TIME_PREPARATION
+GOODS_PICKUP = pb.LEARNED_TIME_GOODS_PICKUP
 _KIND_BY_STOP = {
     (DELIVERY, FIRST): GOODS_PICKUP,
-    (DELIVERY, LAST): snapshot_pb.LEARNED_TIME_GOODS_DROPOFF,
-    (RIDE, FIRST): snapshot_pb.LEARNED_TIME_RIDE_PICKUP,
-    (RIDE, LAST): snapshot_pb.LEARNED_TIME_RIDE_DROPOFF,
+    (DELIVERY, LAST): pb.LEARNED_TIME_GOODS_DROPOFF,
+    (RIDE, FIRST): pb.LEARNED_TIME_RIDE_PICKUP,
+    (RIDE, LAST): pb.LEARNED_TIME_RIDE_DROPOFF,
 }
 
 # Decimal places of latitude and longitude that identify a shop (about 10 m).
@@ -52,21 +50,19 @@ PRIOR_PICKUP_S = 45.0
 PRIOR_DOOR_S = {PARCEL: 120.0}
 
 
-def _get_group(state: MarketState, kind: snapshot_pb.LearnedTime.ValueType, point: Point, at_us: int) -> Group:
+def _get_group(state: MarketState, kind: pb.LearnedTime.ValueType, point: Point, at_us: int) -> Group:
     """Return the key that groups observations: location and local hour for a shop, or the block for other stops."""
     if kind in (PREPARATION, GOODS_PICKUP):
         return square_at(point, SHOP_DECIMALS), local_hour(at_us // SECOND, state.time_zone)
     return (square_at(point, BLOCK_DECIMALS),)
 
 
-def _estimate_s(
-    state: MarketState, kind: snapshot_pb.LearnedTime.ValueType, point: Point, at_us: int, prior_s: float
-) -> float:
+def _estimate_s(state: MarketState, kind: pb.LearnedTime.ValueType, point: Point, at_us: int, prior_s: float) -> float:
     return state.learned.times[kind].estimate_s(_get_group(state, kind, point, at_us), prior_s)
 
 
 def _add_observation(
-    state: MarketState, kind: snapshot_pb.LearnedTime.ValueType, point: Point, at_us: int, observation: Observation
+    state: MarketState, kind: pb.LearnedTime.ValueType, point: Point, at_us: int, observation: Observation
 ) -> None:
     state.learned.times[kind].add(_get_group(state, kind, point, at_us), observation, state.time_us)
 
@@ -74,14 +70,14 @@ def _add_observation(
 # --- Estimates
 
 
-def fill_estimates(state: MarketState, job: job_pb.Job, now_us: int) -> None:
+def fill_estimates(state: MarketState, job: pb.Job, now_us: int) -> None:
     """Set a priced job's estimated ready time and stop durations, where the policy enables them."""
     rule = state.policy.jobs.estimates
     if not (rule.HasField("preparation") or rule.stop_durations):
         return
 
     first, *_, last = build_visits(job, state.job_rules.default_service_us)
-    is_meal = job.goods in (types_pb.GOODS_UNSPECIFIED, types_pb.GOODS_MEAL)
+    is_meal = job.goods in (pb.GOODS_UNSPECIFIED, pb.GOODS_MEAL)
     if is_meal and estimates_meals(state.policy, job.kind) and not job.stops[FIRST].HasField("after"):
         _fill_ready_time(state, job, first.point, now_us)
 
@@ -100,7 +96,7 @@ def fill_estimates(state: MarketState, job: job_pb.Job, now_us: int) -> None:
             stop.usual_duration.seconds = round(seconds / DURATION_STEP_S) * DURATION_STEP_S
 
 
-def _fill_ready_time(state: MarketState, job: job_pb.Job, shop: Point, now_us: int) -> None:
+def _fill_ready_time(state: MarketState, job: pb.Job, shop: Point, now_us: int) -> None:
     """Set a meal's estimated ready time, and its spread based on the shop's preparation times across all hours."""
     prior_s = duration_us(state.policy.jobs.estimates.preparation) / SECOND
     seconds = _estimate_s(state, PREPARATION, shop, now_us, prior_s)
@@ -150,7 +146,7 @@ def estimate_visit(state: MarketState, visit: Visit, now_us: int, *, ends_plan: 
 # --- Learning
 
 
-def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
+def learn_pickup(state: MarketState, job: pb.Job) -> None:
     """Record the preparation time and pickup duration of a job that has just been picked up."""
     visits = state.visits[job.job_id]
     arrived_us, ended_us = _at_pickup_us(job)
@@ -194,13 +190,13 @@ def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
         _add_observation(state, kind, point, ended_us, Observation(min(max(stayed_s, 0), MAX_STOP_S)))
 
 
-def _at_pickup_us(job: job_pb.Job) -> tuple[int, int]:
+def _at_pickup_us(job: pb.Job) -> tuple[int, int]:
     """Return when the courier arrived at and completed a job's pickup, in market time. Unreported times are 0."""
     first = job.stops[FIRST]
     return timestamp_us(first.arrive_time), timestamp_us(first.end_time)
 
 
-def _is_awaited_longer(other: job_pb.Job, job: job_pb.Job) -> bool:
+def _is_awaited_longer(other: pb.Job, job: pb.Job) -> bool:
     """Return whether the courier also waited for ``other``, which was ordered later and so probably ended the wait."""
     arrived_us, ended_us = _at_pickup_us(other)
     is_awaited = bool(arrived_us) and not 0 < ended_us <= timestamp_us(job.stops[FIRST].arrive_time)
@@ -209,7 +205,7 @@ def _is_awaited_longer(other: job_pb.Job, job: job_pb.Job) -> bool:
     )
 
 
-def _learn_preparation(state: MarketState, job: job_pb.Job, waited_until_us: int | None) -> None:
+def _learn_preparation(state: MarketState, job: pb.Job, waited_until_us: int | None) -> None:
     """Record a preparation time using the client's ready time, the end of the courier's wait, or the pickup time."""
     placed_us = timestamp_us(job.place_time)
     picked_us = timestamp_us(job.stops[FIRST].end_time)
@@ -234,7 +230,7 @@ def _learn_preparation(state: MarketState, job: job_pb.Job, waited_until_us: int
     state.learned.times[PREPARATION].add(group, observation, state.time_us, prior_s)
 
 
-def learn_dropoff(state: MarketState, job: job_pb.Job, ended_us: int) -> None:
+def learn_dropoff(state: MarketState, job: pb.Job, ended_us: int) -> None:
     """Record a drop-off's duration from the reported arrival, unless a time window or service time accounts for it."""
     visit = state.visits[job.job_id][LAST]
     arrived_us = timestamp_us(job.stops[LAST].arrive_time)

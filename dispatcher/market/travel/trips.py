@@ -28,7 +28,7 @@ from dispatcher.pricing.prices import Served
 from dispatcher.pricing.tariffs import MAX_JOB_AMOUNT
 from geo.travel.models import Profile
 from geo.units import Point
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 
 # The longest trip that can be priced, in both metres and seconds. This keeps all monetary amounts bounded.
 MAX_TRIP = 10**9
@@ -44,7 +44,7 @@ class TripProgress(NamedTuple):
     leg: Leg
 
 
-def fill_trip(state: MarketState, job: job_pb.Job, leaves_us: int, driven: TripProgress | None = None) -> None:
+def fill_trip(state: MarketState, job: pb.Job, leaves_us: int, driven: TripProgress | None = None) -> None:
     """Fill in a job's legs and trip duration, including service times and waits for time windows.
 
     Legs to stops that the courier has already reached are left unchanged.
@@ -63,7 +63,7 @@ def fill_trip(state: MarketState, job: job_pb.Job, leaves_us: int, driven: TripP
         legs = [Leg(0, 0)]
         start = visits[FIRST].point
         driven_leg = Leg(0, 0)
-        if job.trip_source == job_pb.TRIP_SOURCE_OFF_MAP:  # a change may have brought the trip back onto the map
+        if job.trip_source == pb.TRIP_SOURCE_OFF_MAP:  # a change may have brought the trip back onto the map
             job.ClearField("trip_source")
     else:
         legs = get_priced_legs(job)[: count_passed_stops(job)]
@@ -89,7 +89,7 @@ def fill_trip(state: MarketState, job: job_pb.Job, leaves_us: int, driven: TripP
     check_length(state, job, trip)
 
 
-def fill_due_pickup(state: MarketState, job: job_pb.Job, booked: BookedTime, now_us: int) -> bool:
+def fill_due_pickup(state: MarketState, job: pb.Job, booked: BookedTime, now_us: int) -> bool:
     """Set a job's due pickup time from its booked arrival, and return whether the pickup is scheduled for later.
 
     If it isn't, only the job's legs may have changed. Call ``fill_trip`` afterwards.
@@ -120,12 +120,12 @@ def fill_due_pickup(state: MarketState, job: job_pb.Job, booked: BookedTime, now
     return True
 
 
-def _begun_us(job: job_pb.Job) -> int:
+def _begun_us(job: pb.Job) -> int:
     """Return when a completed pickup started, assuming that it took exactly the ordered service time."""
     return max(timestamp_us(job.stops[FIRST].end_time) - duration_us(job.stops[FIRST].service_time), due_pickup_us(job))
 
 
-def measure_progress(state: MarketState, job: job_pb.Job, here: Point, now_us: int, *, passed: int = 0) -> TripProgress:
+def measure_progress(state: MarketState, job: pb.Job, here: Point, now_us: int, *, passed: int = 0) -> TripProgress:
     """Return how far the courier of a picked-up job has travelled since the last stop they reached.
 
     The result is the planned leg minus the remaining distance and time, so it includes any detours caused by earlier
@@ -138,7 +138,7 @@ def measure_progress(state: MarketState, job: job_pb.Job, here: Point, now_us: i
     planned_leg = get_priced_legs(job)[last_index + 1]
 
     # The courier may never have visited a skipped stop.
-    is_skipped = stop.state == job_pb.STOP_STATE_FAILED and not stop.HasField("arrive_time")
+    is_skipped = stop.state == pb.STOP_STATE_FAILED and not stop.HasField("arrive_time")
     profile = get_priced_profile(state.roads, job)
     min_leg = Leg(0, 0)
     if not is_skipped:
@@ -150,7 +150,7 @@ def measure_progress(state: MarketState, job: job_pb.Job, here: Point, now_us: i
     return TripProgress(here, Leg(max(metres, min_leg.metres), max(seconds, min_leg.seconds)))
 
 
-def measure_served_part(state: MarketState, job: job_pb.Job) -> Served:
+def measure_served_part(state: MarketState, job: pb.Job) -> Served:
     """Measure the planned route up to the last stop that the courier reached, including the time spent at stops."""
     served_ranks = [rank for rank, stop in enumerate(get_route(job)) if was_reached(stop) and stop.purpose != HANDOVER]
     legs = get_priced_legs(job)[: max(served_ranks, default=0) + 1]
@@ -181,7 +181,7 @@ def _round_leg(leg: MeasuredLeg, rank: int) -> Leg:
     return Leg(round(metres), ceil(round(seconds, 6)))
 
 
-def check_length(state: MarketState, job: job_pb.Job, trip: Trip) -> None:
+def check_length(state: MarketState, job: pb.Job, trip: Trip) -> None:
     """Raise InvalidField if a trip is too long, blaming the longest service time if the driving alone would fit."""
     seconds = (trip.duration_us - trip.waits_us) // SECOND
     max_s = state.job_rules.max_trip_s

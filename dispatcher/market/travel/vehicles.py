@@ -11,13 +11,13 @@ from dispatcher.market.job_model.loads import compute_max_load, to_amounts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rounds import ANY_VEHICLE, vehicle_mask
 from dispatcher.policy.defaults import by_vehicle
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.policy_pb2 import VehicleCapacity
+from gig.v1 import pb
 from matching.loads import LOAD_FIELDS, NO_LOAD, Amounts
 
 
-def filter_by_capacity(vehicles: Iterable[VehicleCapacity], type_mask: int, load: Amounts) -> list[VehicleCapacity]:
+def filter_by_capacity(
+    vehicles: Iterable[pb.VehicleCapacity], type_mask: int, load: Amounts
+) -> list[pb.VehicleCapacity]:
     """Return the vehicles whose type is in ``type_mask`` and that have enough capacity for ``load``."""
     return [
         vehicle
@@ -26,7 +26,7 @@ def filter_by_capacity(vehicles: Iterable[VehicleCapacity], type_mask: int, load
     ]
 
 
-def find_carriers(state: MarketState, job: job_pb.Job) -> set[types_pb.VehicleType.ValueType]:
+def find_carriers(state: MarketState, job: pb.Job) -> set[pb.VehicleType.ValueType]:
     """Return the vehicle types that can carry a job, trying the policy's capacities first, then couriers' own."""
     needs = _get_needs(job)
     carriers = filter_by_capacity(state.policy.capacities, *needs) or filter_by_capacity(
@@ -35,7 +35,7 @@ def find_carriers(state: MarketState, job: job_pb.Job) -> set[types_pb.VehicleTy
     return {vehicle.vehicle_type for vehicle in carriers}
 
 
-def check_can_be_carried(state: MarketState, job: job_pb.Job, before: job_pb.Job | None) -> None:
+def check_can_be_carried(state: MarketState, job: pb.Job, before: pb.Job | None) -> None:
     """Raise InvalidField if no vehicle can carry a job, unless its requirements are unchanged from ``before``."""
     policy = state.policy
     type_mask, load = _get_needs(job)
@@ -60,7 +60,7 @@ def check_can_be_carried(state: MarketState, job: job_pb.Job, before: job_pb.Job
         vehicles = [vehicle for vehicle in vehicles if amount <= getattr(vehicle.capacity, name)]
 
 
-def default_capacity(state: MarketState, courier_id: str, vehicle: types_pb.VehicleType.ValueType) -> types_pb.Load:
+def default_capacity(state: MarketState, courier_id: str, vehicle: pb.VehicleType.ValueType) -> pb.Load:
     """Return a vehicle type's capacity from the courier's profile, falling back to the policy. Do not modify it."""
     policy_vehicle = by_vehicle(state.policy.capacities).get(vehicle)
     if policy_vehicle is None:
@@ -72,19 +72,19 @@ def default_capacity(state: MarketState, courier_id: str, vehicle: types_pb.Vehi
     return policy_vehicle.capacity
 
 
-def _get_needs(job: job_pb.Job) -> tuple[int, Amounts]:
+def _get_needs(job: pb.Job) -> tuple[int, Amounts]:
     return vehicle_mask(job.vehicle_types) or ANY_VEHICLE, to_amounts(compute_max_load(job))
 
 
-def _iter_own_vehicles(state: MarketState) -> Iterator[VehicleCapacity]:
+def _iter_own_vehicles(state: MarketState) -> Iterator[pb.VehicleCapacity]:
     """Yield the vehicle from each courier's latest shift, followed by the vehicles listed in profiles."""
     for courier in state.couriers.values():
-        yield VehicleCapacity(vehicle_type=courier.profile.vehicle_type, capacity=courier.profile.capacity)
+        yield pb.VehicleCapacity(vehicle_type=courier.profile.vehicle_type, capacity=courier.profile.capacity)
     for person_id in state.people.profiles:
         yield from _iter_profile_vehicles(state, person_id)
 
 
-def _iter_profile_vehicles(state: MarketState, person_id: str) -> Iterator[VehicleCapacity]:
+def _iter_profile_vehicles(state: MarketState, person_id: str) -> Iterator[pb.VehicleCapacity]:
     """Yield the vehicles in a person's profile, taking any missing capacity fields from the policy."""
     if person_id not in state.people.profiles:
         return

@@ -18,8 +18,7 @@ from dispatcher.market.state.market import MarketState
 from geo.positions.presence import Sightings
 from geo.travel.models import scalar_great_circle_m
 from geo.units import Point
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # A GPS fix within this many metres of a stop counts as being there, unless the policy sets its own plausibility limits.
 STOP_DISTANCE_M = 500.0
@@ -73,9 +72,9 @@ def get_stop_distance_m(state: MarketState) -> float:
     return STOP_DISTANCE_M if bounds is None else bounds.stop_distance_metres
 
 
-def is_ride_pickup(job: job_pb.Job, stop: int) -> bool:
+def is_ride_pickup(job: pb.Job, stop: int) -> bool:
     """Return whether a stop, given by its index in the job's route, is where a rider looks for the car."""
-    return stop == FIRST and job.kind == types_pb.JOB_KIND_RIDE
+    return stop == FIRST and job.kind == pb.JOB_KIND_RIDE
 
 
 def build_stop_area(state: MarketState, point: Point, *, is_door: bool) -> Area:
@@ -101,7 +100,7 @@ def is_at_door(state: MarketState, courier_id: str, point: Point, here: Point) -
 
 
 def measure_absence_us(
-    state: MarketState, job: job_pb.Job, stop: int, trail: Sightings, from_us: int, until_us: int
+    state: MarketState, job: pb.Job, stop: int, trail: Sightings, from_us: int, until_us: int
 ) -> int:
     """Return for how much of a reported wait a courier's trail does not show them at a stop.
 

@@ -16,9 +16,7 @@ from dispatcher.measures.records.couriers import STATES
 from dispatcher.measures.records.jobs import JOB_KINDS
 from dispatcher.measures.records.records import Records
 from geo.positions.cells import CELL_NAME, cell_at, cell_centre
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 
 LIVE_STATES = ("quoted", "scheduled", "queued", "offered", "assigned", "at_pickup", "picked_up")
 FINAL_STATES = ("completed", "cancelled", "expired", "failed", "quote_expired", "quote_cancelled")
@@ -31,11 +29,11 @@ LOSS_RESOLUTION = 6
 MIN_AREA_LOSSES = 3
 MAX_LOSS_AREAS = 5
 
-CHECKS = value_names(transparency_pb.PlausibilityCheck)
+CHECKS = value_names(pb.PlausibilityCheck)
 CHECK_NAMES = tuple(name for number, name in CHECKS.items() if number)
 
-FILTERS = value_names(offer_pb.EligibilityFilter)
-FALLBACK = events_pb.ROUND_STATUS_FALLBACK
+FILTERS = value_names(pb.EligibilityFilter)
+FALLBACK = pb.ROUND_STATUS_FALLBACK
 ROUND_RESULTS = ("solved", "fallback", "overtaken", "held", "bundled", "truncated")
 
 
@@ -53,7 +51,7 @@ class ClientWaits:
     losses: list[tuple[int, str]] = field(default_factory=list)
 
     @on("job_cancelled")
-    def add_cancelled(self, body: events_pb.JobCancelled, records: Records) -> None:
+    def add_cancelled(self, body: pb.JobCancelled, records: Records) -> None:
         job = records.jobs[body.job_id]
         min_wait_s = MIN_ABANDONED_ASSIGNED_S if body.courier_id else MIN_ABANDONED_UNASSIGNED_S
         # Not abandonment if the courier has already arrived, or for parcels, which routinely wait for hours.
@@ -66,7 +64,7 @@ class ClientWaits:
             self._add_loss(job.area, records.now_us)
 
     @on("job_expired")
-    def add_expired(self, body: events_pb.JobExpired, records: Records) -> None:
+    def add_expired(self, body: pb.JobExpired, records: Records) -> None:
         job = records.jobs[body.job_id]
         if job.state != "quoted":
             self._add_loss(job.area, records.now_us)
@@ -86,7 +84,7 @@ class ClientWaits:
         return {area: count for area, count in counts.most_common(MAX_LOSS_AREAS) if count >= MIN_AREA_LOSSES}
 
     @on("offer_answered")
-    def add_accepted(self, body: events_pb.OfferAnswered, records: Records) -> None:
+    def add_accepted(self, body: pb.OfferAnswered, records: Records) -> None:
         if body.outcome != ACCEPTED:
             return
 
@@ -97,7 +95,7 @@ class ClientWaits:
                 self.accept.add(job.compute_wait_s(records.now_us), body.offer_id)
 
     @on("job_picked_up")
-    def add_picked_up(self, body: events_pb.JobPickedUp, records: Records) -> None:
+    def add_picked_up(self, body: pb.JobPickedUp, records: Records) -> None:
         job = records.jobs[body.job_id]
         self.pickup.add(job.compute_wait_s(job.picked_up_us), job.offer_id)
 
@@ -175,7 +173,7 @@ class ProgressReports:
     flags: Counter[str] = field(default_factory=Counter)
 
     @on("progress_flagged")
-    def add_flag(self, body: events_pb.ProgressFlagged, _records: Records) -> None:
+    def add_flag(self, body: pb.ProgressFlagged, _records: Records) -> None:
         for fact in body.flag.facts:
             self.flags[CHECKS[fact.check]] += 1
 
@@ -227,7 +225,7 @@ class Rounds:
     removed: dict[str, int] = field(default_factory=dict)
 
     @on("round_settled")
-    def add(self, body: events_pb.RoundSettled, records: Records) -> None:
+    def add(self, body: pb.RoundSettled, records: Records) -> None:
         results = self.results
         results["fallback" if body.status == FALLBACK else "solved"] += 1
         results["overtaken"] += body.overtaken
@@ -247,7 +245,7 @@ class Rounds:
         self.removed = {FILTERS[count.gate]: count.removed for count in body.unmatched_gates}
 
     @on("offer_made")
-    def add_offer(self, body: events_pb.OfferMade, _records: Records) -> None:
+    def add_offer(self, body: pb.OfferMade, _records: Records) -> None:
         if self.last is not None and body.offer.round_sequence == self.last.sequence:
             self.last.offers += 1
 

@@ -11,7 +11,7 @@ from dispatcher.core.times import DAY_US, WEEK_US
 from dispatcher.measures.recording.steps import count_time
 from dispatcher.measures.records.couriers import TimeSpent, Totals
 from dispatcher.measures.records.records import Records
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 # A courier's record is deleted after they have been offline for this long. The ``exits`` measure tracks couriers for
 # 28 days after a week ends, so 35 days are needed.
@@ -38,7 +38,7 @@ def count_couriers_time(records: Records, courier_ids: Iterable[str], now_us: in
         courier.metres += records.distances.collect(courier.number)
 
 
-def assign_to_window(event: events_pb.Event, kind: str, records: Records) -> bool:
+def assign_to_window(event: pb.Event, kind: str, records: Records) -> bool:
     """Return whether an event belongs to the window, keeping track of jobs and reviews that start outside it."""
     is_inside = records.now_us in records.window
     if (is_inside and not records.outside_ids) or not kind:

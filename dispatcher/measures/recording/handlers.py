@@ -17,15 +17,14 @@ from dispatcher.measures.records.distance_tracker import BUSY
 from dispatcher.measures.records.policy_parameters import extract_policy_parameters
 from dispatcher.measures.records.records import AreaLookup, Records
 from dispatcher.measures.records.window import Window
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 
-Correction = transparency_pb.Intervention | events_pb.ShiftRevised
+Correction = pb.Intervention | pb.ShiftRevised
 
 # --- Shifts, positions, zone queues and pay outside jobs
 
 
-def record_courier_online(body: events_pb.CourierOnline, records: Records) -> None:
+def record_courier_online(body: pb.CourierOnline, records: Records) -> None:
     now_us = records.now_us
     courier_id = body.courier_id
     number = body.courier_number
@@ -54,12 +53,12 @@ def record_courier_online(body: events_pb.CourierOnline, records: Records) -> No
         records.distances.change(number, BUSY)
 
 
-def record_courier_break_set(body: events_pb.CourierBreakSet, records: Records) -> None:
+def record_courier_break_set(body: pb.CourierBreakSet, records: Records) -> None:
     courier = catch_up_courier(records, body.courier_id)
     set_break(records, courier, occurred_us(body, records.now_us), on_break=body.on_break)
 
 
-def record_courier_offline(body: events_pb.CourierOffline, records: Records) -> None:
+def record_courier_offline(body: pb.CourierOffline, records: Records) -> None:
     courier = catch_up_courier(records, body.courier_id)
     end_shift(records, courier, occurred_us(body, records.now_us))
     records.distances.end_shift(courier.number)
@@ -77,7 +76,7 @@ def record_courier_offline(body: events_pb.CourierOffline, records: Records) -> 
     courier.at_shift_start = courier.totals()
 
 
-def record_period_settled(body: events_pb.PeriodSettled, records: Records) -> None:
+def record_period_settled(body: pb.PeriodSettled, records: Records) -> None:
     courier = records.couriers.get(body.courier_id)
     if courier is None:
         settle(records, body.postings)
@@ -90,12 +89,12 @@ def record_period_settled(body: events_pb.PeriodSettled, records: Records) -> No
     courier.at_period_start = courier.totals()
 
 
-def record_queue_joined(body: events_pb.QueueJoined, records: Records) -> None:
+def record_queue_joined(body: pb.QueueJoined, records: Records) -> None:
     courier = catch_up_courier(records, body.courier_id)
     courier.in_queue = True
 
 
-def record_queue_left(body: events_pb.QueueLeft, records: Records) -> None:
+def record_queue_left(body: pb.QueueLeft, records: Records) -> None:
     if body.courier_id in records.online:
         courier = catch_up_courier(records, body.courier_id)
         courier.in_queue = False
@@ -104,14 +103,14 @@ def record_queue_left(body: events_pb.QueueLeft, records: Records) -> None:
 
 
 def record_pay_without_job(
-    body: events_pb.TipAdded | events_pb.ReviewDecided | events_pb.ReservationEnded,
+    body: pb.TipAdded | pb.ReviewDecided | pb.ReservationEnded,
     records: Records,
 ) -> None:
     """Record a tip or compensation for a reservation."""
     settle(records, body.postings)
 
 
-def record_operator_acted(body: events_pb.OperatorActed, records: Records) -> None:
+def record_operator_acted(body: pb.OperatorActed, records: Records) -> None:
     """Record an operator's correction to a shift or to the ledger."""
     intervention = body.intervention
     if intervention.HasField("shift"):
@@ -153,7 +152,7 @@ def _compute_correction(correction: Correction, window: Window) -> Totals:
     return change
 
 
-def record_round_settled(body: events_pb.RoundSettled, records: Records) -> None:
+def record_round_settled(body: pb.RoundSettled, records: Records) -> None:
     """Record the location updates included in a round's event."""
     records.distances.move(
         body.moved_number_deltas[:],
@@ -166,7 +165,7 @@ def record_round_settled(body: events_pb.RoundSettled, records: Records) -> None
 # --- Policy and zones
 
 
-def record_policy_set(body: events_pb.PolicySet, records: Records) -> None:
+def record_policy_set(body: pb.PolicySet, records: Records) -> None:
     if records.policy.version and records.is_after_window:
         return
 
@@ -194,19 +193,19 @@ def record_milestone(_body: object, records: Records) -> None:
     records.milestones.append(records.sequence)
 
 
-def record_zones_set(body: events_pb.ZonesSet, records: Records) -> None:
+def record_zones_set(body: pb.ZonesSet, records: Records) -> None:
     records.areas = AreaLookup(body.geojson)
 
 
 # --- Reviews
 
 
-def record_review_opened(body: events_pb.ReviewOpened, records: Records) -> None:
+def record_review_opened(body: pb.ReviewOpened, records: Records) -> None:
     """Record when a review was opened, which is the start of the notice period for a lockout."""
     records.open_reviews[body.review.review_id] = records.now_us
 
 
-def record_review_decided(body: events_pb.ReviewDecided, records: Records) -> None:
+def record_review_decided(body: pb.ReviewDecided, records: Records) -> None:
     settle(records, body.postings)
     review_id = body.review.review_id
     opened_us = records.open_reviews.pop(review_id, records.now_us)

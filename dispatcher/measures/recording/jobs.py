@@ -19,28 +19,24 @@ from dispatcher.measures.records.distance_tracker import BUSY, FREE_AT
 from dispatcher.measures.records.jobs import JOB_KINDS, OUTCOMES, LiveJob
 from dispatcher.measures.records.records import Records
 from dispatcher.pricing.prices import sum_surge
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1.types_pb2 import GOODS_PARCEL
+from gig.v1 import pb
 
-STATE_NAMES = value_names(job_pb.JobState)
+STATE_NAMES = value_names(pb.JobState)
 
-ACCEPTED = courier_pb.OFFER_OUTCOME_ACCEPTED
-DECLINED = courier_pb.OFFER_OUTCOME_DECLINED
-TAKEN = courier_pb.OFFER_OUTCOME_TAKEN
+ACCEPTED = pb.OFFER_OUTCOME_ACCEPTED
+DECLINED = pb.OFFER_OUTCOME_DECLINED
+TAKEN = pb.OFFER_OUTCOME_TAKEN
 
 
 # --- Quotes, placed jobs and cancellations
 
 
-def record_job_quoted(body: events_pb.JobQuoted, records: Records) -> None:
+def record_job_quoted(body: pb.JobQuoted, records: Records) -> None:
     job = body.job
     records.jobs[job.job_id] = LiveJob(kind=job.kind, state="quoted")
 
 
-def record_job_placed(body: events_pb.JobPlaced, records: Records) -> None:
+def record_job_placed(body: pb.JobPlaced, records: Records) -> None:
     job = body.job
     live_job = LiveJob(kind=job.kind, state=STATE_NAMES[job.state])
     records.jobs[job.job_id] = live_job
@@ -49,7 +45,7 @@ def record_job_placed(body: events_pb.JobPlaced, records: Records) -> None:
     _copy_trip(live_job, job, records)
 
 
-def _copy_trip(live_job: LiveJob, job: job_pb.Job, records: Records) -> None:
+def _copy_trip(live_job: LiveJob, job: pb.Job, records: Records) -> None:
     """Copy a job's locations, distance, times and prices to its record."""
     pickup = job.stops[0].place.position
     dropoff = job.stops[-1].place.position
@@ -62,7 +58,7 @@ def _copy_trip(live_job: LiveJob, job: job_pb.Job, records: Records) -> None:
         timestamp_us(job.place_time), timestamp_us(job.stops[0].after), job.due_pickup_time.seconds * SECOND
     )
     live_job.has_ready_estimate = job.HasField("estimated_ready_time")
-    live_job.is_parcel = job.goods == GOODS_PARCEL
+    live_job.is_parcel = job.goods == pb.GOODS_PARCEL
     live_job.promise_us = timestamp_us(job.arrival.promise_time)
     live_job.promise_probability = job.arrival.probability
 
@@ -74,10 +70,10 @@ def _copy_trip(live_job: LiveJob, job: job_pb.Job, records: Records) -> None:
         live_job.surge_pay = pay - live_job.base_pay
 
 
-def record_stop_changed(body: events_pb.StopChanged, records: Records) -> None:
+def record_stop_changed(body: pb.StopChanged, records: Records) -> None:
     live_job = records.jobs[body.job.job_id]
     _copy_trip(live_job, body.job, records)
-    if body.job.state == job_pb.JOB_STATE_SCHEDULED:  # the client may have postponed the pickup
+    if body.job.state == pb.JOB_STATE_SCHEDULED:  # the client may have postponed the pickup
         live_job.state = STATE_NAMES[body.job.state]
 
     # The ETAs referred to the stops before the change.
@@ -85,7 +81,7 @@ def record_stop_changed(body: events_pb.StopChanged, records: Records) -> None:
     live_job.expected_dropoff_us = 0
 
 
-def record_job_queued(body: events_pb.JobQueued, records: Records) -> None:
+def record_job_queued(body: pb.JobQueued, records: Records) -> None:
     if not body.HasField("job"):
         records.jobs[body.job_id].state = "queued"
         return
@@ -97,12 +93,12 @@ def record_job_queued(body: events_pb.JobQueued, records: Records) -> None:
     _copy_trip(live_job, job, records)
 
 
-def record_job_expired(body: events_pb.JobExpired, records: Records) -> None:
+def record_job_expired(body: pb.JobExpired, records: Records) -> None:
     job = records.jobs[body.job_id]
     end_job(records, body.job_id, "quote_expired" if job.state == "quoted" else "expired")
 
 
-def record_job_cancelled(body: events_pb.JobCancelled, records: Records) -> None:
+def record_job_cancelled(body: pb.JobCancelled, records: Records) -> None:
     job = records.jobs[body.job_id]
     if job.state == "quoted":
         end_job(records, body.job_id, "quote_cancelled")
@@ -116,7 +112,7 @@ def record_job_cancelled(body: events_pb.JobCancelled, records: Records) -> None
 # --- Offers
 
 
-def record_offer_made(body: events_pb.OfferMade, records: Records) -> None:
+def record_offer_made(body: pb.OfferMade, records: Records) -> None:
     offer = body.offer
     courier = catch_up_courier(records, offer.courier_id)
     courier.open_offers += 1
@@ -141,7 +137,7 @@ def record_offer_made(body: events_pb.OfferMade, records: Records) -> None:
         pickup_metres = 0
 
 
-def record_offer_answered(body: events_pb.OfferAnswered, records: Records) -> None:
+def record_offer_answered(body: pb.OfferAnswered, records: Records) -> None:
     courier_id = body.courier_id
     offer_id = body.offer_id
     now_us = records.now_us
@@ -195,12 +191,12 @@ def record_offer_answered(body: events_pb.OfferAnswered, records: Records) -> No
 # --- Progress
 
 
-def record_courier_arrived(body: events_pb.CourierArrived, records: Records) -> None:
+def record_courier_arrived(body: pb.CourierArrived, records: Records) -> None:
     records.jobs[body.job_id].state = "at_pickup"
     move_to_phase(records, body.courier_id, body.job_id, AT_PICKUP, occurred_us(body, records.now_us))
 
 
-def record_job_picked_up(body: events_pb.JobPickedUp, records: Records) -> None:
+def record_job_picked_up(body: pb.JobPickedUp, records: Records) -> None:
     job = records.jobs[body.job_id]
     job.state = "picked_up"
     job.picked_up_us = occurred_us(body, records.now_us)
@@ -213,7 +209,7 @@ def record_job_picked_up(body: events_pb.JobPickedUp, records: Records) -> None:
     set_unpaid_waiting(courier, job, job.compute_unpaid_waiting_us(is_paid_from_arrival=covers_wait))
 
 
-def record_job_completed(body: events_pb.JobCompleted, records: Records) -> None:
+def record_job_completed(body: pb.JobCompleted, records: Records) -> None:
     job = records.jobs[body.job_id]
     job.ended_us = occurred_us(body, records.now_us)
     settle_job(records, job, body.postings)
@@ -227,7 +223,7 @@ def record_job_completed(body: events_pb.JobCompleted, records: Records) -> None
     end_job(records, body.job_id, "completed")
 
 
-def record_job_released(body: events_pb.JobReleased, records: Records) -> None:
+def record_job_released(body: pb.JobReleased, records: Records) -> None:
     job = records.jobs[body.job_id]
     if body.postings.legs:
         settle_job(records, job, body.postings)
@@ -241,7 +237,7 @@ def record_job_released(body: events_pb.JobReleased, records: Records) -> None:
     job.unpaid_waiting_us = 0
 
 
-def record_job_handed_over(body: events_pb.JobHandedOver, records: Records) -> None:
+def record_job_handed_over(body: pb.JobHandedOver, records: Records) -> None:
     """Settle the outgoing courier's pay and remove the job from them.
 
     Once the job is offered again, its distance and base pay cover only the next courier's part of the trip.
@@ -251,7 +247,7 @@ def record_job_handed_over(body: events_pb.JobHandedOver, records: Records) -> N
     take_from_courier(records, body.job_id, job, records.now_us)
 
 
-def record_job_failed(body: events_pb.JobFailed, records: Records) -> None:
+def record_job_failed(body: pb.JobFailed, records: Records) -> None:
     job = records.jobs[body.job_id]
     settle_job(records, job, body.postings)
     take_from_courier(records, body.job_id, job, occurred_us(body, records.now_us))
@@ -261,12 +257,12 @@ def record_job_failed(body: events_pb.JobFailed, records: Records) -> None:
 # --- Client ratings
 
 
-def record_job_rated(body: events_pb.JobRated, records: Records) -> None:
+def record_job_rated(body: pb.JobRated, records: Records) -> None:
     if not body.rating.cause:  # a rating with a cause is excluded from scores
         _update_score(body.rating, sign=1, weight=1.0, records=records)
 
 
-def record_rating_revised(body: events_pb.RatingRevised, records: Records) -> None:
+def record_rating_revised(body: pb.RatingRevised, records: Records) -> None:
     """Update a score after a reviewer excludes or reinstates a rating."""
     rating = body.rating
     half_life_s = records.policy.half_life_s
@@ -277,9 +273,9 @@ def record_rating_revised(body: events_pb.RatingRevised, records: Records) -> No
     _update_score(rating, sign, weight, records)
 
 
-def _update_score(rating: rating_pb.Rating, sign: int, weight: float, records: Records) -> None:
+def _update_score(rating: pb.Rating, sign: int, weight: float, records: Records) -> None:
     """Add a rating to the courier's score, or remove it if ``sign`` is -1."""
-    if rating.rater != job_pb.ACTOR_CLIENT or records.is_after_window:
+    if rating.rater != pb.ACTOR_CLIENT or records.is_after_window:
         return
 
     correction = sign * (rating.counted_stars - rating.stars)

@@ -7,7 +7,7 @@ from math import dist
 from dispatcher.measures.records.couriers import EN_ROUTE, ON_JOB, CourierRecord
 from dispatcher.measures.records.records import Records
 from geo.travel.models import scalar_great_circle_m
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 LEG_END_EVENTS = frozenset({"courier_arrived", "job_picked_up", "job_completed", "job_handed_over"})
 # Caps the ratio of road distance to straight-line distance in estimates. Round trips and multi-stop jobs have much
@@ -15,7 +15,7 @@ LEG_END_EVENTS = frozenset({"courier_arrived", "job_picked_up", "job_completed",
 MAX_CIRCUITY = 1.5
 
 
-def count_leg(event: events_pb.Event, kind: str, records: Records) -> None:
+def count_leg(event: pb.Event, kind: str, records: Records) -> None:
     """Add the distance of the leg that an event ends. Call this before the event changes the courier's phase."""
     body = getattr(event, kind)
     courier = records.couriers.get(getattr(body, "courier_id", ""))
@@ -40,7 +40,7 @@ def count_leg(event: events_pb.Event, kind: str, records: Records) -> None:
     courier.metres += metres
 
 
-def _estimate_metres(event: events_pb.Event, kind: str, courier: CourierRecord, records: Records) -> int:
+def _estimate_metres(event: pb.Event, kind: str, courier: CourierRecord, records: Records) -> int:
     """Estimate a leg's length in metres, for events that do not record the distance driven.
 
     This defaults to the distance in the offer. If the courier is coming from another job's stop and the positions are

@@ -9,8 +9,7 @@ from dispatcher.measures.records.jobs import LiveJob, Payment
 from dispatcher.measures.records.records import Records
 from dispatcher.pricing.floors import counts_only_jobs
 from dispatcher.pricing.tariffs import div_round_half_up
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # --- Courier time by phase
 
@@ -195,7 +194,7 @@ def take_from_courier(records: Records, job_id: str, job: LiveJob, at_us: int) -
             courier.time.unpaid_driving_us += job.to_pickup_us
 
 
-def settle(records: Records, postings: types_pb.Postings) -> Payment:
+def settle(records: Records, postings: pb.Postings) -> Payment:
     """Total an event's postings and return the result, adding it to the records if the event is in the window."""
     payment = Payment(postings)
     if records.is_in_window:
@@ -203,7 +202,7 @@ def settle(records: Records, postings: types_pb.Postings) -> Payment:
     return payment
 
 
-def settle_job(records: Records, job: LiveJob, postings: types_pb.Postings) -> None:
+def settle_job(records: Records, job: LiveJob, postings: pb.Postings) -> None:
     payment = settle(records, postings)
     job.net_fare = payment.fare - payment.tax
     job.pay += payment.pay  # some of it may already have been paid at a handover
@@ -216,7 +215,7 @@ def settle_job(records: Records, job: LiveJob, postings: types_pb.Postings) -> N
 
 
 def settle_time(
-    records: Records, courier: CourierRecord, body: events_pb.CourierOffline | events_pb.PeriodSettled, start: Totals
+    records: Records, courier: CourierRecord, body: pb.CourierOffline | pb.PeriodSettled, start: Totals
 ) -> int:
     """Record and return the window's share of the wages or top-up for the work since ``start``, in minor units."""
     work = courier.totals_since(start)
@@ -232,7 +231,7 @@ def settle_time(
     return sum(amount for _, amount in lines)
 
 
-def _compute_top_up_share(top_up: types_pb.PriceLine, work: Totals) -> float:
+def _compute_top_up_share(top_up: pb.PriceLine, work: Totals) -> float:
     """Return the fraction of a top-up needed to bring the work inside the window up to the pay floor.
 
     If it were split by time alone, the top-up for idle hours after a trace ends would inflate pay in the busy hours.

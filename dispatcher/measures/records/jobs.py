@@ -8,21 +8,20 @@ from dataclasses import dataclass, field
 from dispatcher.core.messages import value_names
 from dispatcher.core.times import SECOND
 from dispatcher.measures.records.couriers import CourierRecord
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
-OUTCOMES = value_names(courier_pb.OfferOutcome)
+OUTCOMES = value_names(pb.OfferOutcome)
 
-PAY_LINES = value_names(types_pb.PriceLineKind)
+PAY_LINES = value_names(pb.PriceLineKind)
 _NEVER_EARNED = {"unspecified", "tax", "piece", "expense", "refund"}
 _TRANSFERS = {"settlement", "write_off", "cash_fare", "cash_on_delivery", "netting"}
 COURIER_LINES = tuple(line for line in PAY_LINES.values() if line not in _NEVER_EARNED | _TRANSFERS)
-JOB_KINDS: dict[int, str] = {types_pb.JOB_KIND_RIDE: "ride", types_pb.JOB_KIND_DELIVERY: "delivery"}
-TIP = types_pb.PRICE_LINE_KIND_TIP
-EXPENSE = types_pb.PRICE_LINE_KIND_EXPENSE
-CLIENT = types_pb.ACCOUNT_CLIENT
-COURIER = types_pb.ACCOUNT_COURIER
-TAX = types_pb.ACCOUNT_TAX
+JOB_KINDS: dict[int, str] = {pb.JOB_KIND_RIDE: "ride", pb.JOB_KIND_DELIVERY: "delivery"}
+TIP = pb.PRICE_LINE_KIND_TIP
+EXPENSE = pb.PRICE_LINE_KIND_EXPENSE
+CLIENT = pb.ACCOUNT_CLIENT
+COURIER = pb.ACCOUNT_COURIER
+TAX = pb.ACCOUNT_TAX
 
 
 @dataclass(slots=True, kw_only=True)
@@ -115,7 +114,7 @@ class Payment:
         lines: The courier's (pay line, amount) pairs, including tips.
     """
 
-    def __init__(self, postings: types_pb.Postings) -> None:
+    def __init__(self, postings: pb.Postings) -> None:
         self.fare = 0
         self.tax = 0
         self.pay = 0

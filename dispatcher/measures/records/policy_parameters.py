@@ -9,9 +9,9 @@ from dispatcher.core.time_zones import to_local_day
 from dispatcher.core.times import HOUR_US
 from dispatcher.policy.defaults import by_vehicle, get_policy_time_zone, half_life_s
 from dispatcher.pricing import floors
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
-REVIEW = policy_pb.STANDING_LEVEL_UNDER_REVIEW
+REVIEW = pb.STANDING_LEVEL_UNDER_REVIEW
 
 
 @dataclass(slots=True, kw_only=True)
@@ -54,7 +54,7 @@ class PolicyParameters:
         return self.hourly_floors.get(first_day, 0)
 
 
-def _compute_hourly_floors(policy: policy_pb.Policy) -> dict[str, int]:
+def _compute_hourly_floors(policy: pb.Policy) -> dict[str, int]:
     """Return the hourly floor that earnings are compared against, keyed by each date on which a rate changes."""
     if policy.work.floor_per_hour:
         return {"": policy.work.floor_per_hour}
@@ -65,10 +65,10 @@ def _compute_hourly_floors(policy: policy_pb.Policy) -> dict[str, int]:
     return {day: max(floors.get_terms_on(floor, day).compute_due(HOUR_US, 0) for floor in time_floors) for day in days}
 
 
-def extract_policy_parameters(policy: policy_pb.Policy) -> PolicyParameters:
+def extract_policy_parameters(policy: pb.Policy) -> PolicyParameters:
     """Extract the parameters that the measures need from a policy."""
     ratings = policy.ratings
-    score_rules = [rule for rule in policy.standing.rules if rule.cause == policy_pb.STANDING_CAUSE_SCORE_BELOW]
+    score_rules = [rule for rule in policy.standing.rules if rule.cause == pb.STANDING_CAUSE_SCORE_BELOW]
     review_rules = [rule for rule in score_rules if rule.level == REVIEW] or score_rules
     review_rule = max(review_rules, key=lambda rule: rule.threshold, default=None)
 

@@ -15,11 +15,7 @@ from dispatcher.core.roles import Role
 from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.measures import Window
 from dispatcher.measures.records.jobs import JOB_KINDS
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1 import pb
 from load_tests.cities.city import City, draw_requests
 from load_tests.load_generator.demo.disputes import Disputes
 from load_tests.load_generator.demo.visitor import VisitorCar, add_car_to_link
@@ -50,7 +46,7 @@ class PickupDelays:
 
     _seconds: dict[str, array[float]] = field(default_factory=dict)
 
-    def add(self, job: job_pb.Job) -> None:
+    def add(self, job: pb.Job) -> None:
         """Record a job's delay. Jobs that were never picked up are ignored."""
         pickup = job.stops[0]
         if not pickup.HasField("end_time"):
@@ -103,7 +99,7 @@ NAMING_BATCH_SIZE = 100
 TRACKING_CANDIDATES = 10
 
 # A callback that receives the market view and the demo's progress, from 0 to 1.
-Watcher = Callable[[oversight_pb.MarketView, float], None]
+Watcher = Callable[[pb.MarketView, float], None]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -136,7 +132,7 @@ class DemoResult:
         feedback_refused: The number of rejected ratings, tips, contests and reviews, by error message.
     """
 
-    market: oversight_pb.MarketView
+    market: pb.MarketView
     window: Window
     placed: int
     states: dict[str, int]
@@ -278,7 +274,7 @@ class Demonstration:
 
         self._named_ids.add(person_id)
         name = person_id.replace("-", " ").capitalize()
-        request = SetProfileRequest(person_id=person_id, display_name=name, roles=[role])
+        request = pb.SetProfileRequest(person_id=person_id, display_name=name, roles=[role])
         await self._load.people.operator(OPERATOR_ID).call(request)
 
     async def _name_client(self, client_id: str) -> None:
@@ -359,7 +355,7 @@ class Demonstration:
         shifts = []
         for index, home in enumerate(self._city.homes(rng, plan.couriers)):
             has_bicycle = rng.random() < BICYCLE_SHARE
-            vehicle = types_pb.VEHICLE_TYPE_BICYCLE if has_bicycle else types_pb.VEHICLE_TYPE_CAR
+            vehicle = pb.VEHICLE_TYPE_BICYCLE if has_bicycle else pb.VEHICLE_TYPE_CAR
 
             begins_s = 0.0
             if plan.governs and late_rng.random() < LATE_SHARE:
@@ -373,7 +369,7 @@ class Demonstration:
                     courier_id=f"courier-{index}",
                     home=home,
                     number=index,
-                    profile=courier_pb.CourierProfile(vehicle_type=vehicle),
+                    profile=pb.CourierProfile(vehicle_type=vehicle),
                     begins_s=begins_s,
                     leaves_s=leaves_s,
                 )

@@ -9,10 +9,7 @@ from typing import TypeVar
 import numpy as np
 
 from gig.client import AsyncCourierClient, CallError
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
+from gig.v1 import pb
 from load_tests.load_generator.people.people import People
 from load_tests.load_generator.people.run_context import RunContext
 from services.runtime.tasks import end_tasks, start_task
@@ -43,7 +40,7 @@ class Disputes:
         self._tasks: set[asyncio.Task[None]] = set()
         self.calls: set[Awaitable[object]] = set()
 
-    def on_rated(self, job: job_pb.Job, stars: int) -> None:
+    def on_rated(self, job: pb.Job, stars: int) -> None:
         """Schedule a contest for a random share of bad ratings."""
         if stars <= 2 and self._rng.random() < CONTEST_SHARE:
             start_task(self._contest(self._people.courier(job.courier_id), job.job_id), self._tasks)
@@ -70,9 +67,9 @@ class Disputes:
         if decision is not None:
             await self._attempt(courier.contest(decision, "the trip went as agreed"))
 
-    async def _find_score_decision(self, courier: AsyncCourierClient, job_id: str) -> transparency_pb.Decision | None:
+    async def _find_score_decision(self, courier: AsyncCourierClient, job_id: str) -> pb.Decision | None:
         async for decision in courier.decisions():
-            if decision.kind == transparency_pb.DECISION_KIND_SCORE and decision.job_id == job_id:
+            if decision.kind == pb.DECISION_KIND_SCORE and decision.job_id == job_id:
                 return decision
         return None
 
@@ -87,24 +84,24 @@ class Disputes:
         reviewer = self._people.reviewer(reviewer_id)
         while True:
             await asyncio.sleep(REVIEW_EVERY_S)
-            claim = await self._attempt(reviewer.call(ClaimReviewRequest()), expected=True)
+            claim = await self._attempt(reviewer.call(pb.ClaimReviewRequest()), expected=True)
             if claim is None:
                 continue
 
             await self._clock.sleep_until(self._clock.seconds() + rng.uniform(*READING_S))
             review = claim.review
-            decision = DecideReviewRequest(
+            decision = pb.DecideReviewRequest(
                 review_id=review.review_id,
                 reason="read the decision and its inputs, and compared them with the job's times",
             )
             if rng.random() < OVERTURN_SHARE:
-                decision.outcome = transparency_pb.REVIEW_OUTCOME_OVERTURNED
-                if review.kind == transparency_pb.REVIEW_KIND_CONTEST:
+                decision.outcome = pb.REVIEW_OUTCOME_OVERTURNED
+                if review.kind == pb.REVIEW_KIND_CONTEST:
                     decision.compensation_minor_units = 200
             else:
-                decision.outcome = transparency_pb.REVIEW_OUTCOME_UPHELD
-                if review.kind == transparency_pb.REVIEW_KIND_STANDING:
-                    decision.level = policy_pb.STANDING_LEVEL_WATCH
+                decision.outcome = pb.REVIEW_OUTCOME_UPHELD
+                if review.kind == pb.REVIEW_KIND_STANDING:
+                    decision.level = pb.STANDING_LEVEL_WATCH
 
             await self._attempt(reviewer.call(decision), expected=True)
 

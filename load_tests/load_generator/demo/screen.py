@@ -20,8 +20,7 @@ from dispatcher.core.formatting import format_duration, format_time, pluralise
 from dispatcher.core.money import format_money as money_text
 from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.measures import Reading
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from load_tests.cities.city import City
 from load_tests.load_generator.demo.demonstration import Delay, Demonstration, DemoResult, DemoSettings
 from load_tests.load_generator.demo.summary import describe_evening, summarise_evening
@@ -65,7 +64,7 @@ COURIER_LABELS = {
 }
 
 
-def render(market: oversight_pb.MarketView, title: str, share: float) -> RenderableType:
+def render(market: pb.MarketView, title: str, share: float) -> RenderableType:
     """Render one frame of the live view. ``share`` is the fraction of the demo that has elapsed."""
     clock = f"{_format_clock(market)}, speed up to ×{market.clock_speed:g}"
     head = Table.grid(expand=False)
@@ -92,15 +91,15 @@ def render(market: oversight_pb.MarketView, title: str, share: float) -> Rendera
     return Group(head, bar, "", states, "", _render_totals(market), Text(note, style="dim"))
 
 
-def _format_clock(market: oversight_pb.MarketView) -> str:
+def _format_clock(market: pb.MarketView) -> str:
     return format_time(timestamp_us(market.time), _get_zone(market))
 
 
-def _get_zone(market: oversight_pb.MarketView) -> ZoneInfo:
+def _get_zone(market: pb.MarketView) -> ZoneInfo:
     return ZoneInfo(market.time_zone or "UTC")
 
 
-def format_line(market: oversight_pb.MarketView) -> str:
+def format_line(market: pb.MarketView) -> str:
     """Format the market's state as a single line, for use when the output is not a terminal."""
     jobs = to_state_counts(market.jobs)
     in_progress = sum(jobs.get(state, 0) for state in ("offered", "assigned", "at_pickup", "picked_up"))
@@ -110,7 +109,7 @@ def format_line(market: oversight_pb.MarketView) -> str:
     )
 
 
-def format_amount(amount: types_pb.Money) -> str:
+def format_amount(amount: pb.Money) -> str:
     """Format an amount with its currency symbol, or return a dash if nothing has been paid yet."""
     if not amount.currency_code:
         return "–"
@@ -119,7 +118,7 @@ def format_amount(amount: types_pb.Money) -> str:
 
 def _render_states(
     title: str,
-    states: Iterable[oversight_pb.StateCount],
+    states: Iterable[pb.StateCount],
     styles: dict[str, str],
     labels: Mapping[str, str] | None = None,
 ) -> Group:
@@ -139,7 +138,7 @@ def _render_states(
     return Group(Text(title, style="bold"), table)
 
 
-def _render_totals(market: oversight_pb.MarketView) -> Table:
+def _render_totals(market: pb.MarketView) -> Table:
     """Render the wait times, the last matching round and the money totals, one per line."""
     last = market.last_round
     rows = {
@@ -156,7 +155,7 @@ def _render_totals(market: oversight_pb.MarketView) -> Table:
     return table
 
 
-def _format_waits(waits: oversight_pb.Distribution) -> str:
+def _format_waits(waits: pb.Distribution) -> str:
     if not waits.count:
         return "–"
     return f"{_format_span(waits.mean)} on average, 90% within {_format_span(waits.p90)}"
@@ -224,7 +223,7 @@ def summarise_demo(result: DemoResult, reading: Reading, city: City) -> dict[str
     }
 
 
-def _summarise_eta(error: oversight_pb.TimeError) -> dict[str, float | None]:
+def _summarise_eta(error: pb.TimeError) -> dict[str, float | None]:
     """Return the accuracy of the ETAs that clients saw when a courier accepted."""
     has_samples = bool(error.count)
     return {
@@ -326,7 +325,7 @@ class Screen:
         line = f"Warming up the market: {share:.0%}"
         self._draw(Group(line, ProgressBar(total=1.0, completed=share, width=WIDTH)), line)
 
-    def _show(self, market: oversight_pb.MarketView, share: float) -> None:
+    def _show(self, market: pb.MarketView, share: float) -> None:
         self._draw(render(market, self._city.name, share), format_line(market))
 
     def _draw(self, frame: RenderableType, line: str) -> None:

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dispatcher.core.times import timestamp_us
 from dispatcher.market.job_model.stops import get_stop, to_point
 from gig.client import AsyncCourierClient, CallError
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from load_tests.cities.city import CityPoint, Traffic
 from load_tests.load_generator.people.clock import MarketClock
 from load_tests.load_generator.people.courier import Drive
@@ -54,14 +54,14 @@ class VisitorCar:
             return
 
         latitude, longitude = self._drive.position_at(now_s) if self._drive else to_point(work.live_position.position)
-        batch = courier_pb.LocationBatch(latitudes=[latitude], longitudes=[longitude])
-        await self._courier.call(courier_pb.ReportLocationsRequest(locations=batch))
+        batch = pb.LocationBatch(latitudes=[latitude], longitudes=[longitude])
+        await self._courier.call(pb.ReportLocationsRequest(locations=batch))
 
         abandoned_job = self._drive is not None and now_s > self._drive.until_s + MAX_STOP_S
         if (missed_offer or abandoned_job) and not work.courier.closing:
-            await self._courier.call(courier_pb.GoOfflineRequest())
+            await self._courier.call(pb.GoOfflineRequest())
 
-    def _plan_drive(self, work: courier_pb.GetCourierResponse, now_s: float) -> Drive | None:
+    def _plan_drive(self, work: pb.GetCourierResponse, now_s: float) -> Drive | None:
         """Return the drive to the next stop, or None if there is no stop."""
         if not work.courier.plan:
             return None

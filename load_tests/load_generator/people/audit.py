@@ -15,9 +15,7 @@ from dispatcher.core.times import timestamp_us
 from dispatcher.log.ack_log import Ack
 from dispatcher.market.job_model.lifecycle import UNASSIGNED
 from gig.client import CallError, Unavailable
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pb
 
 QUOTED_ID = re.compile(r" '[^']*'")
 # Non-terminal job states.
@@ -58,7 +56,7 @@ class AckLog:
         text = f"{error.code.name}: {strip_ids(error.message)}"
         self.refused[text] = self.refused.get(text, 0) + 1
 
-    def add_courier_message(self, courier_id: str, message: courier_pb.ConnectRequest) -> None:
+    def add_courier_message(self, courier_id: str, message: pb.ConnectRequest) -> None:
         """Record an acknowledged courier message if it is expected to appear in the event log."""
         line = to_ack(courier_id, message)
         if line is not None:
@@ -70,15 +68,15 @@ def strip_ids(message: str) -> str:
     return QUOTED_ID.sub("", message)
 
 
-def to_ack(courier_id: str, message: courier_pb.ConnectRequest) -> Ack | None:
+def to_ack(courier_id: str, message: pb.ConnectRequest) -> Ack | None:
     """Convert an offer answer or progress report to an acknowledgement log entry. Return None for other messages."""
     if message.HasField("answer"):
-        accepted = message.answer.answer == courier_pb.ANSWER_ACCEPT
+        accepted = message.answer.answer == pb.ANSWER_ACCEPT
         offer_id = message.answer.offer_id
         return {"kind": "answered", "courier_id": courier_id, "offer_id": offer_id, "accepted": accepted}
 
     if message.HasField("progress"):
-        step = courier_pb.ProgressStep.Name(message.progress.step)
+        step = pb.ProgressStep.Name(message.progress.step)
         fields = {"courier_id": courier_id, "job_id": message.progress.job_id, "step": step}
         if message.progress.stop:
             return {"kind": "stop", "stop": message.progress.stop, **fields}
@@ -90,13 +88,13 @@ def to_ack(courier_id: str, message: courier_pb.ConnectRequest) -> Ack | None:
 class JobAudit:
     """Counts the jobs that the server lists, by state. If ``view`` is given, states are taken as of that view."""
 
-    def __init__(self, acks: AckLog, view: oversight_pb.MarketView | None = None) -> None:
+    def __init__(self, acks: AckLog, view: pb.MarketView | None = None) -> None:
         self._acks = acks
         self._view = view
         self._states: dict[str, str] = {}
         self._requests = Counter[tuple[str, str]]()
 
-    def add(self, job: job_pb.Job) -> None:
+    def add(self, job: pb.Job) -> None:
         """Record a job listed by the server."""
         self._states[job.job_id] = get_state_name(job) if self._view is None else find_state_at(job, self._view)
         if job.HasField("place_time"):  # Quotes have no place time.
@@ -114,7 +112,7 @@ class JobAudit:
         return counts
 
 
-def find_state_at(job: job_pb.Job, view: oversight_pb.MarketView) -> str:
+def find_state_at(job: pb.Job, view: pb.MarketView) -> str:
     """Return the state a job was in when ``view`` was taken, even if ``job`` was fetched later.
 
     The state is inferred from the job's timestamps. A job that its courier has since released counts as queued.
@@ -134,11 +132,11 @@ def find_state_at(job: job_pb.Job, view: oversight_pb.MarketView) -> str:
     return "queued"
 
 
-def get_state_name(job: job_pb.Job) -> str:
+def get_state_name(job: pb.Job) -> str:
     """Return the job's state name as it appears in a market view, such as ``picked_up``."""
-    return value_name(job_pb.JobState, job.state)
+    return value_name(pb.JobState, job.state)
 
 
-def to_state_counts(states: Iterable[oversight_pb.StateCount]) -> dict[str, int]:
+def to_state_counts(states: Iterable[pb.StateCount]) -> dict[str, int]:
     """Convert ``StateCount`` messages to a dict of counts keyed by state."""
     return {entry.state: entry.count for entry in states}

@@ -14,9 +14,7 @@ import grpc
 
 from dispatcher.core.times import SECOND, set_time, timestamp_us
 from gig.client import CallError, WrongState
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from load_tests.load_generator.people.people import DISCONNECTED_CODES, UNAVAILABLE_CODES, People, build_retries
 from load_tests.load_generator.people.run_context import RunContext
 from load_tests.simulation.behaviour.orders import Request, build_spec
@@ -83,7 +81,7 @@ class Clients:
             _, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
         return self._requests.get(job_id)
 
-    def rate_and_tip(self, job: job_pb.Job, courier: int) -> None:
+    def rate_and_tip(self, job: pb.Job, courier: int) -> None:
         """Send both parties' ratings and the client's tip for a completed job. ``courier`` is the courier's number."""
         request = self._requests.pop(job.job_id, None)
         if request is not None and not self._settling:
@@ -136,12 +134,12 @@ class Clients:
             async with aclosing(self._people.rider(client_id).watch(job_id)) as updates:
                 await self._time_call("WatchJob", anext(updates))
                 async for job in updates:
-                    if job.state == job_pb.JOB_STATE_ASSIGNED and 0 < job.courier.accuracy_metres < EXACT_M:
+                    if job.state == pb.JOB_STATE_ASSIGNED and 0 < job.courier.accuracy_metres < EXACT_M:
                         self._run.shown_positions_s[job_id] = timestamp_us(job.courier.position_time) / SECOND
                     else:
                         self._run.shown_positions_s.pop(job_id, None)
 
-    def _build_spec(self, request: Request, reference: str) -> job_pb.JobSpec:
+    def _build_spec(self, request: Request, reference: str) -> pb.JobSpec:
         """Build the job spec for a request, converting its times to market time."""
         run = self._run
         spec = build_spec(request, run.population.behaviour, run.population.policy)
@@ -157,7 +155,7 @@ class Clients:
 
         return spec
 
-    async def _order(self, request: Request, reference: str) -> job_pb.Job | None:
+    async def _order(self, request: Request, reference: str) -> pb.Job | None:
         """Place a job and return it, or return None if the client declines its quote."""
         rider = self._people.rider(request.client_id)
         due_s = self._run.to_market_s(request.at_us)
@@ -177,7 +175,7 @@ class Clients:
 
         return await self._time_call("PlaceJob", rider.place(quote or spec, request_id=f"place-{reference}"), due_s)
 
-    async def _will_order(self, request: Request, quote: job_service_pb.Quote) -> bool:
+    async def _will_order(self, request: Request, quote: pb.Quote) -> bool:
         """Return whether the client goes ahead with the order after seeing the quote and the expected wait."""
         run = self._run
         if run.get_usual_fare is None:
@@ -185,19 +183,19 @@ class Clients:
 
         rider = self._people.rider(request.client_id)
         job = await self._time_call("GetJob", rider.job(quote.quote_id))
-        call = rider.availability(request.places[:2], "ride" if job.kind == types_pb.JOB_KIND_RIDE else "delivery")
+        call = rider.availability(request.places[:2], "ride" if job.kind == pb.JOB_KIND_RIDE else "delivery")
         supply = await self._time_call("GetAvailability", call)
 
         wait_s = supply.expected_wait.seconds if supply.HasField("expected_wait") else None
         now_us = run.clock.to_unix_us(run.clock.seconds())
         return run.population.will_order(request.number, job, run.get_usual_fare(request.number, job), wait_s, now_us)
 
-    async def _send_feedback(self, request: Request, job: job_pb.Job, courier: int) -> None:
+    async def _send_feedback(self, request: Request, job: pb.Job, courier: int) -> None:
         run = self._run
         rider = self._people.rider(request.client_id)
         try:
             for rating in run.population.draw_ratings(request, job, courier):
-                is_client = rating.rater == job_pb.ACTOR_CLIENT
+                is_client = rating.rater == pb.ACTOR_CLIENT
                 rate = rider.rate if is_client else self._people.courier(job.courier_id).rate
                 await self._time_call("RateJob", rate(job.job_id, rating.stars, list(rating.tags)))
                 if is_client:
@@ -221,7 +219,7 @@ class Clients:
         rider = self._people.rider(client_id)
         try:
             job = await self._time_call("GetJob", rider.job(job_id), due_s)
-            is_assigned = job.state in (job_pb.JOB_STATE_ASSIGNED, job_pb.JOB_STATE_AT_PICKUP)
+            is_assigned = job.state in (pb.JOB_STATE_ASSIGNED, pb.JOB_STATE_AT_PICKUP)
             if job.state in states or (is_assigned and self._run.cancels_assigned):
                 cancel_call = rider.cancel(job_id, GIVE_UP_REASON, request_id=f"cancel-{reference}")
                 await self._time_call("CancelJob", cancel_call)
@@ -251,13 +249,11 @@ class Clients:
         return response
 
 
-def place_request(client_id: str, request_id: str = "") -> job_service_pb.PlaceJobRequest:
+def place_request(client_id: str, request_id: str = "") -> pb.PlaceJobRequest:
     """Build a request for a 4 km ride in Manhattan."""
 
-    def place(latitude: float, longitude: float) -> types_pb.Place:
-        return types_pb.Place(position=types_pb.Position(latitude=latitude, longitude=longitude))
+    def place(latitude: float, longitude: float) -> pb.Place:
+        return pb.Place(position=pb.Position(latitude=latitude, longitude=longitude))
 
-    spec = job_pb.JobSpec(
-        kind=types_pb.JOB_KIND_RIDE, pickup=place(40.7484, -73.9857), dropoff=place(40.7794, -73.9632)
-    )
-    return job_service_pb.PlaceJobRequest(request_id=request_id, client_id=client_id, spec=spec)
+    spec = pb.JobSpec(kind=pb.JOB_KIND_RIDE, pickup=place(40.7484, -73.9857), dropoff=place(40.7794, -73.9632))
+    return pb.PlaceJobRequest(request_id=request_id, client_id=client_id, spec=spec)

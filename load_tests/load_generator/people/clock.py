@@ -10,7 +10,7 @@ from pathlib import Path
 from dispatcher import policy
 from dispatcher.core.times import SECOND, duration_us
 from dispatcher.policy.defaults import CLIENT_LIMITS, NO_LIMIT, SIMULATED_RATING_WINDOW_S
-from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pb
 from services.runtime.clock import SharedClock
 
 # The minimum time that simulated couriers have to answer an offer, in wall-clock seconds. At the demo's top speed,
@@ -64,16 +64,16 @@ class MarketClock:
     # Wall-clock seconds between ticks.
     step_s = 0.0
 
-    def __init__(self, view: oversight_pb.MarketView) -> None:
+    def __init__(self, view: pb.MarketView) -> None:
         self.speed = view.clock_speed
         self._origin_us: int = view.time.ToMicroseconds()
         self._began = time.monotonic()
 
-    def resynchronise(self, view: oversight_pb.MarketView) -> None:
+    def resynchronise(self, view: pb.MarketView) -> None:
         """Resynchronise after a server restart, during which market time may have been paused."""
         self._origin_us = view.time.ToMicroseconds() - round(self.seconds() * SECOND)
 
-    def catch_up(self, view: oversight_pb.MarketView) -> None:
+    def catch_up(self, view: pb.MarketView) -> None:
         """Move the clock forward if a view shows that it is behind.
 
         The clock lags by the network latency of the view it was set from. In an accelerated market, that is enough to

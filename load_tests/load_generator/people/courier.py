@@ -19,10 +19,7 @@ from gig.client.courier_stream import CourierStream
 from gig.client.errors import parse_error_status
 from gig.client.messages import new_request_id
 from gig.client.outbox import Outbox
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from load_tests.cities.city import CityPoint
 from load_tests.load_generator.people.audit import strip_ids
 from load_tests.load_generator.people.clients import Clients
@@ -87,9 +84,7 @@ class Shift:
     courier_id: str
     home: CityPoint
     number: int
-    profile: courier_pb.CourierProfile = field(
-        default_factory=lambda: courier_pb.CourierProfile(vehicle_type=types_pb.VEHICLE_TYPE_CAR)
-    )
+    profile: pb.CourierProfile = field(default_factory=lambda: pb.CourierProfile(vehicle_type=pb.VEHICLE_TYPE_CAR))
     begins_s: float = 0.0
     leaves_s: float | None = None
     closes_s: float | None = None
@@ -131,11 +126,11 @@ class CourierApp:
         self._leaving = False
 
         # The jobs and remaining stops most recently reported by the server.
-        self._jobs: dict[str, job_pb.Job] = {}
-        self._plan: list[job_pb.PlanStop] = []
+        self._jobs: dict[str, pb.Job] = {}
+        self._plan: list[pb.PlanStop] = []
         self._plan_changed = asyncio.Event()
         # The next stop, as it was when the courier set off.
-        self._target_stop = job_pb.JobStop()
+        self._target_stop = pb.JobStop()
         self._driving: asyncio.Task[None] | None = None
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -153,7 +148,7 @@ class CourierApp:
         """Go offline at ``at_s`` (in market seconds). The market lets the courier finish their current job."""
         await self._run.clock.sleep_until(at_s)
         self._leaving = True
-        self._send(go_offline=courier_pb.GoOffline(reason="end of the shift"))
+        self._send(go_offline=pb.GoOffline(reason="end of the shift"))
 
     def send_position(self, now_s: float) -> None:
         """Send the current position, unless the courier is offline or an earlier message is still queued."""
@@ -195,16 +190,16 @@ class CourierApp:
 
     # --- server messages
 
-    def on_welcome(self, welcome: courier_pb.Welcome) -> None:
+    def on_welcome(self, welcome: pb.Welcome) -> None:
         """Go online unless the market already considers the courier online, and resume the plan."""
-        self._online = welcome.HasField("courier") and welcome.courier.state != courier_pb.COURIER_STATE_OFFLINE
+        self._online = welcome.HasField("courier") and welcome.courier.state != pb.COURIER_STATE_OFFLINE
         self._go_online()
 
         for job in welcome.jobs:
             self._update_job(job)
         self._update_plan(welcome.courier)
 
-    def on_ack(self, message: courier_pb.ConnectRequest) -> None:
+    def on_ack(self, message: pb.ConnectRequest) -> None:
         """Record an acknowledgement, and mark the courier as online if it is for a GoOnline request."""
         self._record.add_ack(message)
         if not message.HasField("locations"):
@@ -213,7 +208,7 @@ class CourierApp:
             self._online = True
             self._going_online = False
 
-    def on_refusal(self, message: courier_pb.ConnectRequest, refusal: courier_pb.Refusal) -> None:
+    def on_refusal(self, message: pb.ConnectRequest, refusal: pb.Refusal) -> None:
         """Record a rejection. If a progress report was rejected (say, for a missing code), report the job as failed."""
         self._record.add_refusal(message, refusal)
         if not message.HasField("locations"):
@@ -222,10 +217,10 @@ class CourierApp:
             self._going_online = False
 
         progress = message.progress
-        if progress.job_id in self._jobs and progress.step != courier_pb.PROGRESS_STEP_FAILED:
-            self._send(progress=courier_pb.Progress(job_id=progress.job_id, step=courier_pb.PROGRESS_STEP_FAILED))
+        if progress.job_id in self._jobs and progress.step != pb.PROGRESS_STEP_FAILED:
+            self._send(progress=pb.Progress(job_id=progress.job_id, step=pb.PROGRESS_STEP_FAILED))
 
-    def on_message(self, response: courier_pb.ConnectResponse) -> None:
+    def on_message(self, response: pb.ConnectResponse) -> None:
         """Handle an offer, a confirmation or change request, a job or plan update, or a notice."""
         match response.WhichOneof("message"):
             case "offer":
@@ -234,7 +229,7 @@ class CourierApp:
                 start_task(self._answer(response.reservation_offer.offer), self._tasks)
             case "confirmation_request":
                 start_task(self._confirm(response.confirmation_request.job_id), self._tasks)
-            case "change" if response.change.state == job_pb.JOB_CHANGE_STATE_ASKED:
+            case "change" if response.change.state == pb.JOB_CHANGE_STATE_ASKED:
                 self._accept_change(response.change)
             case "job":
                 self._update_job(response.job)
@@ -252,7 +247,7 @@ class CourierApp:
         if self._positions:  # The server needs the waiting positions to verify reports.
             self._upload_positions()
 
-        message = courier_pb.ConnectRequest(**content)
+        message = pb.ConnectRequest(**content)
         self._stream.send(message)
         if not message.HasField("locations"):
             self.open_reports += 1
@@ -264,15 +259,15 @@ class CourierApp:
             return
 
         latitude, longitude = self._drive.position_at(self._run.clock.seconds())
-        position = types_pb.Position(latitude=latitude, longitude=longitude)
-        profile = courier_pb.CourierProfile(skills=self._run.skills)
+        position = pb.Position(latitude=latitude, longitude=longitude)
+        profile = pb.CourierProfile(skills=self._run.skills)
         profile.MergeFrom(self._shift.profile)
         self._going_online = True
-        self._send(go_online=courier_pb.GoOnline(profile=profile, position=position))
+        self._send(go_online=pb.GoOnline(profile=profile, position=position))
 
     # --- offers and notices
 
-    def _receive_offer(self, offer: offer_pb.Offer) -> None:
+    def _receive_offer(self, offer: pb.Offer) -> None:
         tally = self._run.tally
         tally.offers += 1
         if offer.offer_id in tally.offers_seen:
@@ -281,7 +276,7 @@ class CourierApp:
 
         start_task(self._answer(offer), self._tasks)
 
-    async def _answer(self, offer: offer_pb.Offer) -> None:
+    async def _answer(self, offer: pb.Offer) -> None:
         population = self._run.population
         received_s = self._run.clock.seconds()
         request = await self._clients.find_request(offer.jobs[0].job_id)
@@ -295,17 +290,15 @@ class CourierApp:
         await self._run.clock.sleep_until(due_s)
 
         accepted = population.will_accept(offer, self._shift.number, row, due_s - self._free_s)
-        answer = courier_pb.ANSWER_ACCEPT if accepted else courier_pb.ANSWER_DECLINE
-        self._send(due_s, answer=courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=answer))
+        answer = pb.ANSWER_ACCEPT if accepted else pb.ANSWER_DECLINE
+        self._send(due_s, answer=pb.OfferAnswer(offer_id=offer.offer_id, answer=answer))
 
-    def _accept_change(self, change: job_pb.JobChange) -> None:
-        answer = courier_pb.ChangeAnswer(
-            job_id=change.job_id, change_id=change.change_id, answer=courier_pb.ANSWER_ACCEPT
-        )
+    def _accept_change(self, change: pb.JobChange) -> None:
+        answer = pb.ChangeAnswer(job_id=change.job_id, change_id=change.change_id, answer=pb.ANSWER_ACCEPT)
         self._send(change_answer=answer)
 
     async def _confirm(self, job_id: str) -> None:
-        request = courier_pb.ConfirmReservationRequest(
+        request = pb.ConfirmReservationRequest(
             request_id=new_request_id(), courier_id=self._shift.courier_id, job_id=job_id
         )
         try:
@@ -313,7 +306,7 @@ class CourierApp:
         except CallError as error:
             self._run.tally.refusals["confirmation", strip_ids(error.message)] += 1
 
-    def _receive_notice(self, notice: courier_pb.Notice) -> None:
+    def _receive_notice(self, notice: pb.Notice) -> None:
         if notice.HasField("nudge"):
             population = self._run.population
             now_us = self._run.to_day_us(self._run.clock.seconds())
@@ -349,13 +342,13 @@ class CourierApp:
 
     # --- jobs
 
-    def _update_job(self, job: job_pb.Job) -> None:
+    def _update_job(self, job: pb.Job) -> None:
         if job.state in HELD:
             self._jobs[job.job_id] = job
             return
 
         was_held = self._jobs.pop(job.job_id, None) is not None
-        if was_held and job.state == job_pb.JOB_STATE_COMPLETED:
+        if was_held and job.state == pb.JOB_STATE_COMPLETED:
             self._run.on_completed(job, self._shift.courier_id)
             self._clients.rate_and_tip(job, self._shift.number)
             if not self._jobs:
@@ -363,8 +356,8 @@ class CourierApp:
                 if self._run.population.behaviour.couriers.idle.model == "return":
                     start_task(self._return_home(self._free_s), self._tasks)
 
-    def _update_plan(self, courier: courier_pb.Courier) -> None:
-        if courier.state == courier_pb.COURIER_STATE_OFFLINE:
+    def _update_plan(self, courier: pb.Courier) -> None:
+        if courier.state == pb.COURIER_STATE_OFFLINE:
             self._online = False
 
         self._plan = list(courier.plan)
@@ -386,12 +379,12 @@ class CourierApp:
             request = await self._clients.find_request(job.job_id)
             if stop.purpose != PICKUP:
                 await self._drive_to(point, stop, request)
-                await self._report(stop, courier_pb.PROGRESS_STEP_COMPLETED, self._compute_done_s(self._drive.until_s))
-            elif job.state == job_pb.JOB_STATE_ASSIGNED:
+                await self._report(stop, pb.PROGRESS_STEP_COMPLETED, self._compute_done_s(self._drive.until_s))
+            elif job.state == pb.JOB_STATE_ASSIGNED:
                 await self._drive_to(point, stop, request)
-                await self._report(stop, courier_pb.PROGRESS_STEP_ARRIVED, self._drive.until_s)
+                await self._report(stop, pb.PROGRESS_STEP_ARRIVED, self._drive.until_s)
             else:
-                await self._report(stop, courier_pb.PROGRESS_STEP_PICKED_UP, self._draw_pickup_s(request))
+                await self._report(stop, pb.PROGRESS_STEP_PICKED_UP, self._draw_pickup_s(request))
                 self._picked_up_id = job.job_id
 
     def _compute_done_s(self, arrive_s: float) -> float:
@@ -408,7 +401,7 @@ class CourierApp:
             return self._compute_done_s(now_s)
         return run.to_market_s(run.population.draw_pickup_us(request, run.to_day_us(now_s)))
 
-    def _is_next(self, stop: job_pb.PlanStop | None) -> bool:
+    def _is_next(self, stop: pb.PlanStop | None) -> bool:
         """Return whether the stop is still next and unchanged. For None, return whether the plan is still empty."""
         if stop is None:
             return not self._plan
@@ -421,7 +414,7 @@ class CourierApp:
             return False
         return to_stop_key(first) == to_stop_key(stop)
 
-    async def _report(self, stop: job_pb.PlanStop, step: courier_pb.ProgressStep.ValueType, due_s: float) -> None:
+    async def _report(self, stop: pb.PlanStop, step: pb.ProgressStep.ValueType, due_s: float) -> None:
         """Report a step when it is due, unless the plan has changed, and wait for the next plan."""
         if self._is_next(stop):
             await self._run.clock.sleep_until(due_s)
@@ -431,7 +424,7 @@ class CourierApp:
         self._plan_changed.clear()
         # Omit the stop ID for the first and last stops, because the log check expects job-level steps there.
         is_first_or_last = stop.purpose == PICKUP or stop.stop_id == self._jobs[stop.job_id].stops[LAST].stop_id
-        progress = courier_pb.Progress(job_id=stop.job_id, step=step, stop=0 if is_first_or_last else stop.stop_id)
+        progress = pb.Progress(job_id=stop.job_id, step=step, stop=0 if is_first_or_last else stop.stop_id)
         self._send(due_s, progress=progress)
         await self._wait_for_plan()
 
@@ -440,9 +433,7 @@ class CourierApp:
         await self._plan_changed.wait()
         self._plan_changed.clear()
 
-    async def _drive_to(
-        self, end: CityPoint, stop: job_pb.PlanStop | None = None, request: Request | None = None
-    ) -> None:
+    async def _drive_to(self, end: CityPoint, stop: pb.PlanStop | None = None, request: Request | None = None) -> None:
         """Drive to a point, returning early if ``stop`` is no longer next (or, without one, if a job is assigned).
 
         The next drive then starts from the nearest city point, because legs are only defined between those points.
@@ -480,7 +471,7 @@ class StreamRecord:
         # (method, due time, send time) for each message, keyed by ``id(message)``. Times are in monotonic seconds.
         self._sent_at: dict[int, tuple[str, float, float]] = {}
 
-    def add_message(self, message: courier_pb.ConnectRequest, due_s: float | None = None) -> None:
+    def add_message(self, message: pb.ConnectRequest, due_s: float | None = None) -> None:
         """Record a message that was just sent. ``due_s`` is when it should have been sent, in market seconds."""
         if self._run.timing is None:
             return
@@ -490,7 +481,7 @@ class StreamRecord:
         late_s = 0.0 if due_s is None else max(clock.seconds() - due_s, 0.0) / clock.speed
         self._sent_at[id(message)] = (f"Connect/{message.WhichOneof('message')}", now - late_s, now)
 
-    def add_ack(self, message: courier_pb.ConnectRequest) -> None:
+    def add_ack(self, message: pb.ConnectRequest) -> None:
         """Record an acknowledgement."""
         self._run.acks.add_courier_message(self._courier_id, message)
         if self._run.timing is None:
@@ -500,7 +491,7 @@ class StreamRecord:
         if sent is not None and not message.skip_ack:
             self._run.timing.record_response(*sent)
 
-    def add_refusal(self, message: courier_pb.ConnectRequest, refusal: courier_pb.Refusal) -> None:
+    def add_refusal(self, message: pb.ConnectRequest, refusal: pb.Refusal) -> None:
         """Record a rejection."""
         error = parse_error_status(refusal.status)
         sent = self._sent_at.pop(id(message), None)

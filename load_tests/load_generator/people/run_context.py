@@ -9,7 +9,7 @@ from typing import Protocol
 
 from dispatcher.core.times import SECOND
 from gig.client import CallError, Unavailable
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from load_tests.cities.city import Traffic
 from load_tests.load_generator.people.audit import AckLog
 from load_tests.load_generator.people.clock import MarketClock
@@ -75,10 +75,10 @@ class RunContext:
     city: Traffic
     population: Population
     start_us: int = 0
-    get_usual_fare: Callable[[int, job_pb.Job], float] | None = None
+    get_usual_fare: Callable[[int, pb.Job], float] | None = None
     timing: CallTiming | None = None
-    on_completed: Callable[[job_pb.Job, str], None] = _ignore
-    on_rated: Callable[[job_pb.Job, int], None] = _ignore
+    on_completed: Callable[[pb.Job, str], None] = _ignore
+    on_rated: Callable[[pb.Job, int], None] = _ignore
     on_standing_decision: Callable[[str, str], None] = _ignore
     before_request: Callable[[str], Awaitable[None]] = _ignore_request
     skills: tuple[str, ...] = ()

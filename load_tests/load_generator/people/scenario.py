@@ -13,9 +13,7 @@ import numpy as np
 
 from dispatcher.market.state.travel_models import DEFAULT_STRAIGHT_LINE, Vehicles
 from gig.client import CallError, Server
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from load_tests.cities.city import City, draw_requests
 from load_tests.load_generator.people.audit import LIVE_STATES, JobAudit, to_state_counts
 from load_tests.load_generator.people.clients import Clients
@@ -93,14 +91,14 @@ class LoadScenario:
 
         # Set by connect() and begin().
         self.clock: MarketClock
-        self.policy: policy_pb.Policy
+        self.policy: pb.Policy
         # Scales the city's travel times for each vehicle.
         self.vehicles: Vehicles
         self.run: RunContext
         self._clients: Clients
         self._placing: asyncio.Task[None]
 
-    async def connect(self) -> oversight_pb.MarketView:
+    async def connect(self) -> pb.MarketView:
         """Synchronise the clock with the server, and return the market view that was used to set it.
 
         Raises CallError immediately if the server is unreachable, unless ``survives_restarts`` is set.
@@ -245,7 +243,7 @@ class LoadScenario:
         self._placing.cancel()
         await self._clients.settle(SETTLE_LIMIT_S)
 
-    async def list_jobs(self) -> AsyncIterator[job_pb.Job]:
+    async def list_jobs(self) -> AsyncIterator[pb.Job]:
         """Yield the jobs that the server lists for every client with an acknowledged job."""
         for client_id in sorted({client for client, _ in self.run.acks.placed.values()}):
             async for job in self.people.rider(client_id).jobs():
@@ -258,7 +256,7 @@ class LoadScenario:
             audit.add(job)
         return audit.counts()
 
-    async def view(self) -> oversight_pb.MarketView:
+    async def view(self) -> pb.MarketView:
         """Fetch the operator's view of the market."""
         return await self.people.operator().market()
 

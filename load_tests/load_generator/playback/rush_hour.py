@@ -26,7 +26,7 @@ from dispatcher.core.roles import Role
 from geo.travel.models import scalar_great_circle_m
 from geo.units import Point
 from gig.client.errors import parse_rpc_error
-from gig.v1.page_service_pb2 import WatchOverviewRequest
+from gig.v1 import pb
 from gig.v1.page_service_pb2_grpc import PageServiceStub
 from load_tests.load_generator.people.run_context import RunContext
 from load_tests.load_generator.people.scenario import LoadScenario
@@ -249,7 +249,7 @@ async def _watch_desk(load: LoadScenario) -> None:
     """Read the desk's stream until cancelled. Raises CallError if it fails."""
     metadata = [("authorization", f"Bearer {load.wallet.token(Role.OPERATOR, 'desk')}")]
     try:
-        async for _ in PageServiceStub(load.channels[0]).WatchOverview(WatchOverviewRequest(), metadata=metadata):
+        async for _ in PageServiceStub(load.channels[0]).WatchOverview(pb.WatchOverviewRequest(), metadata=metadata):
             pass
     except grpc.aio.AioRpcError as error:
         raise parse_rpc_error(error, "PageService/WatchOverview") from None

@@ -15,7 +15,7 @@ from pathlib import Path
 from nats.aio.client import Client
 from nats.aio.msg import Msg
 
-from gig.v1 import bus_pb2 as bus_pb
+from gig.v1 import pb
 from load_tests.load_generator.people.tokens import Wallet
 from load_tests.load_generator.processes.replication import ReplicatedPostgres
 from load_tests.load_generator.processes.server import ServerFailed, ServerProcess, make_data_directory
@@ -177,7 +177,7 @@ class Heartbeats:
 
     def __init__(self, connection: Client) -> None:
         self.connection = connection
-        self._latest: dict[str, bus_pb.Presence] = {}
+        self._latest: dict[str, pb.Presence] = {}
         self._changed = asyncio.Condition()
 
     def find_worker(self, market_id: str) -> str:
@@ -200,7 +200,7 @@ class Heartbeats:
 
     async def receive(self, message: Msg) -> None:
         """Record a heartbeat."""
-        presence = bus_pb.Presence.FromString(message.data)
+        presence = pb.Presence.FromString(message.data)
         self._latest[presence.process_id] = presence
         async with self._changed:
             self._changed.notify_all()

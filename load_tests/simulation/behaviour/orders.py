@@ -7,10 +7,7 @@ from dataclasses import dataclass
 
 from dispatcher.core.times import SECOND, set_duration, set_time
 from dispatcher.market.job_model.stops import PARCEL
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.rating_service_pb2 import RateJobRequest
+from gig.v1 import pb
 from load_tests.simulation.behaviour.settings import Behaviour
 
 
@@ -38,13 +35,13 @@ class Request:
 
     number: int
     client_id: str
-    kind: types_pb.JobKind.ValueType
+    kind: pb.JobKind.ValueType
     at_us: int
     places: tuple[float, float, float, float]
     labels: tuple[str, str] = ("", "")
-    load: types_pb.Load | None = None
-    goods: types_pb.Goods.ValueType = types_pb.GOODS_UNSPECIFIED
-    stops: Sequence[job_pb.Stop] = ()
+    load: pb.Load | None = None
+    goods: pb.Goods.ValueType = pb.GOODS_UNSPECIFIED
+    stops: Sequence[pb.Stop] = ()
     ready_us: int = 0
     pickup_before_us: int = 0
     dropoff_after_us: int = 0
@@ -54,18 +51,18 @@ class Request:
     trip_us: int = 0
     boarding_us: int = 0
     tip_minor: int = 0
-    ratings: Sequence[RateJobRequest] | None = None
+    ratings: Sequence[pb.RateJobRequest] | None = None
 
 
-def build_spec(request: Request, behaviour: Behaviour, policy: policy_pb.Policy) -> job_pb.JobSpec:
+def build_spec(request: Request, behaviour: Behaviour, policy: pb.Policy) -> pb.JobSpec:
     """Build the job spec for a request."""
-    spec = job_pb.JobSpec(kind=request.kind, load=request.load, stops=request.stops)
+    spec = pb.JobSpec(kind=request.kind, load=request.load, stops=request.stops)
     start = spec.pickup.position
     end = spec.dropoff.position
     start.latitude, start.longitude, end.latitude, end.longitude = request.places
     spec.pickup.label, spec.dropoff.label = request.labels
 
-    is_delivery = request.kind == types_pb.JOB_KIND_DELIVERY
+    is_delivery = request.kind == pb.JOB_KIND_DELIVERY
     if is_delivery:
         spec.goods = request.goods or _get_default_goods(request, policy)
 
@@ -90,8 +87,8 @@ def build_spec(request: Request, behaviour: Behaviour, policy: policy_pb.Policy)
     return spec
 
 
-def _get_default_goods(request: Request, policy: policy_pb.Policy) -> types_pb.Goods.ValueType:
+def _get_default_goods(request: Request, policy: pb.Policy) -> pb.Goods.ValueType:
     """Return a delivery's goods type when the trace omits it. With no ready time, the goods are ready when ordered."""
     if policy.jobs.goods == PARCEL:
         return PARCEL
-    return types_pb.GOODS_MEAL if request.ready_us else types_pb.GOODS_EXPRESS
+    return pb.GOODS_MEAL if request.ready_us else pb.GOODS_EXPRESS

@@ -10,11 +10,7 @@ from dispatcher.core.plugins import Plugin
 from dispatcher.core.times import DAY_US, SECOND, duration_us, timestamp_us
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import FIRST, PARCEL, ready_us
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.rating_service_pb2 import RateJobRequest
+from gig.v1 import pb
 from load_tests.random_streams import RngStream, draw, hash_name
 from load_tests.simulation.behaviour import choices
 from load_tests.simulation.behaviour.orders import Request
@@ -43,7 +39,7 @@ class Population:
     """
 
     def __init__(
-        self, behaviour: Behaviour, seed: int, policy: policy_pb.Policy, plugin: Plugin | None = None, pace: float = 1.0
+        self, behaviour: Behaviour, seed: int, policy: pb.Policy, plugin: Plugin | None = None, pace: float = 1.0
     ) -> None:
         self.behaviour = behaviour
         self.seed = seed
@@ -53,7 +49,7 @@ class Population:
         self._has_plugin = plugin is not None
         self._unit = get_minor_units_per_unit(policy.currency_code)
 
-    def will_order(self, row: int, job: job_pb.Job, usual_minor: float, wait_s: float | None, now_us: int) -> bool:
+    def will_order(self, row: int, job: pb.Job, usual_minor: float, wait_s: float | None, now_us: int) -> bool:
         """Return whether the client orders a priced job. ``wait_s`` is the market's wait estimate, if it has one."""
         if wait_s is None:
             wait_s = UNKNOWN_WAIT_S
@@ -61,7 +57,7 @@ class Population:
 
         choice = Order(
             request=row,
-            is_delivery=job.kind == types_pb.JOB_KIND_DELIVERY,
+            is_delivery=job.kind == pb.JOB_KIND_DELIVERY,
             price=job.fare.total.minor_units / self._unit,
             usual_price=usual_minor / self._unit,
             wait_s=max(wait_s - ready_in_s, 0.0),
@@ -69,10 +65,10 @@ class Population:
         )
         return draw(self.seed, RngStream.ORDER, row) < self.probability(choice)
 
-    def _draw_give_up_us(self, row: int, job: job_pb.Job) -> int | None:
+    def _draw_give_up_us(self, row: int, job: pb.Job) -> int | None:
         """Draw the market time at which the client cancels an unassigned job, or None if it would expire first."""
         model = self.behaviour.clients.patience
-        is_delivery = job.kind == types_pb.JOB_KIND_DELIVERY
+        is_delivery = job.kind == pb.JOB_KIND_DELIVERY
         max_wait_us = MAX_PATIENCE_US if is_delivery else duration_us(self.policy.jobs.max_wait)
 
         if self._has_plugin:
@@ -90,7 +86,7 @@ class Population:
             return None
         return max(timestamp_us(job.place_time), _get_wait_start_us(job), _announced_pickup_us(job)) + patience_us
 
-    def list_cancellations(self, row: int, job: job_pb.Job) -> list[tuple[int, Collection[int]]]:
+    def list_cancellations(self, row: int, job: pb.Job) -> list[tuple[int, Collection[int]]]:
         """Return (market time, states) pairs. At each time, the client cancels if the job is in one of those states."""
         give_up_us = self._draw_give_up_us(row, job)
         if give_up_us is None:
@@ -100,9 +96,9 @@ class Population:
         if grace_s is None:
             return [(give_up_us, WAITING)]
         last_us = give_up_us + round(grace_s * self.pace * SECOND)
-        return [(give_up_us, WAITING), (last_us, {*WAITING, job_pb.JOB_STATE_ASSIGNED})]
+        return [(give_up_us, WAITING), (last_us, {*WAITING, pb.JOB_STATE_ASSIGNED})]
 
-    def draw_answer_delay_us(self, offer: offer_pb.Offer, courier: int, row: int) -> int | None:
+    def draw_answer_delay_us(self, offer: pb.Offer, courier: int, row: int) -> int | None:
         """Draw the courier's response time in market microseconds, or return None if the offer would time out."""
         delay_s = choices.draw_answer_delay_s(self.behaviour.couriers.answer, self.seed, courier, row)
         if delay_s is None:
@@ -114,7 +110,7 @@ class Population:
 
     def will_accept(
         self,
-        offer: offer_pb.Offer,
+        offer: pb.Offer,
         courier: int,
         row: int,
         waited_s: float,
@@ -154,7 +150,7 @@ class Population:
         boarding_us = request.boarding_us or round(choices.draw_boarding_s(model.boarding, self.seed, row) * SECOND)
         return max(arrive_us + boarding_us, actual_ready_us)
 
-    def draw_ratings(self, request: Request, job: job_pb.Job, courier: int) -> Iterator[RateJobRequest]:
+    def draw_ratings(self, request: Request, job: pb.Job, courier: int) -> Iterator[pb.RateJobRequest]:
         """Yield both parties' ratings for a completed job, without IDs. Recorded ratings take precedence."""
         if request.ratings is not None:
             yield from request.ratings
@@ -168,10 +164,10 @@ class Population:
             if stars := choices.draw_stars(behaviour, self.seed, row, request.client_id, courier, wait_s):
                 shares = behaviour.clients.ratings.tags if stars <= MAX_TAGGED_STARS else {}
                 tags = [tag for tag in shares if draw(self.seed, RngStream.TAG, row, hash_name(tag)) < shares[tag]]
-                yield RateJobRequest(rater=job_pb.ACTOR_CLIENT, stars=stars, tags=tags)
+                yield pb.RateJobRequest(rater=pb.ACTOR_CLIENT, stars=stars, tags=tags)
 
         if stars := choices.pick_stars(behaviour.couriers.ratings, draw(self.seed, RngStream.RATING_OF_CLIENT, row)):
-            yield RateJobRequest(rater=job_pb.ACTOR_COURIER, stars=stars)
+            yield pb.RateJobRequest(rater=pb.ACTOR_COURIER, stars=stars)
 
     def draw_tip_minor(self, request: Request) -> int:
         """Draw the tip for a completed job in minor units, or 0 for no tip. A recorded tip takes precedence."""
@@ -183,13 +179,13 @@ class Population:
         return round(rank * model.max_minor) if rank < 1 else 0
 
 
-def _get_wait_start_us(job: job_pb.Job) -> int:
+def _get_wait_start_us(job: pb.Job) -> int:
     """Return when the client starts waiting for a courier: the job's ready time or, for a parcel, its promised time."""
     return timestamp_us(job.promise_time) if job.goods == PARCEL else ready_us(job)
 
 
-def _announced_pickup_us(job: job_pb.Job) -> int:
+def _announced_pickup_us(job: pb.Job) -> int:
     """Return the pickup time that a delivery's ETA implies, or 0 for a ride or a job without an ETA."""
-    if job.kind != types_pb.JOB_KIND_DELIVERY or not job.HasField("arrival"):
+    if job.kind != pb.JOB_KIND_DELIVERY or not job.HasField("arrival"):
         return 0
     return timestamp_us(job.arrival.median_time) - duration_us(job.trip_duration)

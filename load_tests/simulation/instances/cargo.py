@@ -20,14 +20,7 @@ from dispatcher.core.times import SECOND, duration_us, timestamp
 from dispatcher.market import Market, PositionDelta, queries
 from geo.travel.roads.model import Roads
 from geo.units import to_e7_array
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOnlineRequest, ReportProgressRequest
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from load_tests.simulation.engine import Action, Priority, Simulation
 from load_tests.simulation.instances.log_summary import summarise_log
 from load_tests.traces.cargo import DAY_START_US, CargoInstance, Customer, Vehicle, read_lines, second_to_us
@@ -62,8 +55,8 @@ class CargoDay:
 
     instance: CargoInstance
     vehicles: tuple[Vehicle, ...]
-    policy: policy_pb.Policy
-    events: list[events_pb.Event]
+    policy: pb.Policy
+    events: list[pb.Event]
     waypoints: list[Waypoint]
     round_s: list[float]
 
@@ -77,8 +70,8 @@ class CargoSimulation(Simulation):
         max_vehicles: Use only the instance's first N vehicles, or all of them if None.
     """
 
-    def __init__(self, instance: CargoInstance, policy: policy_pb.Policy, max_vehicles: int | None = None) -> None:
-        self.events: list[events_pb.Event] = []
+    def __init__(self, instance: CargoInstance, policy: pb.Policy, max_vehicles: int | None = None) -> None:
+        self.events: list[pb.Event] = []
         policy = copy_message(policy)
         policy.jobs.accept_any_load = True  # A vehicle with enough seats may come online later.
         super().__init__(Market.new(Roads(instance.roads)), policy, DAY_START_US, self.events.extend)
@@ -122,18 +115,16 @@ class CargoSimulation(Simulation):
     # --- vehicles and customers
 
     def _build_online_action(self, vehicle: Vehicle) -> Action:
-        profile = courier_pb.CourierProfile(
-            vehicle_type=types_pb.VEHICLE_TYPE_CAR, capacity=types_pb.Load(persons=vehicle.seats)
-        )
-        online = courier_pb.GoOnline(profile=profile, position=self._get_position(vehicle.node), may_reorder=True)
-        return lambda now: self.decide(Command(GoOnlineRequest(courier_id=vehicle.name, online=online)), now)
+        profile = pb.CourierProfile(vehicle_type=pb.VEHICLE_TYPE_CAR, capacity=pb.Load(persons=vehicle.seats))
+        online = pb.GoOnline(profile=profile, position=self._get_position(vehicle.node), may_reorder=True)
+        return lambda now: self.decide(Command(pb.GoOnlineRequest(courier_id=vehicle.name, online=online)), now)
 
     def _build_place_action(self, customer: Customer) -> Action:
-        spec = job_pb.JobSpec(
-            kind=types_pb.JOB_KIND_RIDE,
-            pickup=types_pb.Place(position=self._get_position(customer.origin)),
-            dropoff=types_pb.Place(position=self._get_position(customer.destination)),
-            load=types_pb.Load(persons=customer.seats),
+        spec = pb.JobSpec(
+            kind=pb.JOB_KIND_RIDE,
+            pickup=pb.Place(position=self._get_position(customer.origin)),
+            dropoff=pb.Place(position=self._get_position(customer.destination)),
+            load=pb.Load(persons=customer.seats),
             dropoff_before=timestamp(second_to_us(customer.late)),
             hard_dropoff_window=True,
         )
@@ -143,13 +134,11 @@ class CargoSimulation(Simulation):
             spec.pickup_before.CopyFrom(timestamp(second_to_us(customer.early) + duration_us(promise.pickup_within)))
             spec.hard_pickup_window = True
 
-        command = Command(PlaceJobRequest(client_id=f"client-{customer.name}", spec=spec), item_id=customer.name)
+        command = Command(pb.PlaceJobRequest(client_id=f"client-{customer.name}", spec=spec), item_id=customer.name)
         return lambda now: self.decide(command, now)
 
-    def _get_position(self, node: int) -> types_pb.Position:
-        return types_pb.Position(
-            latitude=float(self._roads.latitude[node]), longitude=float(self._roads.longitude[node])
-        )
+    def _get_position(self, node: int) -> pb.Position:
+        return pb.Position(latitude=float(self._roads.latitude[node]), longitude=float(self._roads.longitude[node]))
 
     # --- driving
 
@@ -185,7 +174,7 @@ class CargoSimulation(Simulation):
             self._node[driving] = next_nodes
             self._at_s[driving] += metres / self._roads.speed_mps
 
-    def drive(self, offer: offer_pb.Offer, now: int) -> None:
+    def drive(self, offer: pb.Offer, now: int) -> None:
         """Schedule the route for an accepted offer."""
         self._drive_on(offer.courier_id, now)
 
@@ -199,7 +188,7 @@ class CargoSimulation(Simulation):
 
         stop = courier.plan[0]
         customer = self._customers[stop.job_id]
-        is_pickup = stop.purpose == job_pb.STOP_PURPOSE_PICKUP
+        is_pickup = stop.purpose == pb.STOP_PURPOSE_PICKUP
         target = customer.origin if is_pickup else customer.destination
 
         node = int(self._node[index])
@@ -216,7 +205,7 @@ class CargoSimulation(Simulation):
         arrives_us = second_to_us(leaves_s + metres / self._roads.speed_mps)
         self.schedule(max(arrives_us, now), Priority.PROGRESS, lambda at: self._serve(name, departure, stop, at))
 
-    def _serve(self, name: str, departure: int, stop: job_pb.PlanStop, now: int) -> None:
+    def _serve(self, name: str, departure: int, stop: pb.PlanStop, now: int) -> None:
         """Serve a stop, unless the plan has changed en route."""
         index = self._index[name]
         if self._departure[index] != departure:
@@ -226,7 +215,7 @@ class CargoSimulation(Simulation):
         self._at_s[index] = (now - DAY_START_US) / SECOND
         self._target[index] = NO_TARGET
 
-        is_pickup = stop.purpose == job_pb.STOP_PURPOSE_PICKUP
+        is_pickup = stop.purpose == pb.STOP_PURPOSE_PICKUP
         action = PICKUP if is_pickup else DROPOFF
         at_s = float(self._at_s[index])
         node = int(self._node[index])
@@ -234,8 +223,8 @@ class CargoSimulation(Simulation):
 
         steps = ("ARRIVED", "PICKED_UP") if is_pickup else ("COMPLETED",)
         for step in steps:
-            progress = courier_pb.Progress(job_id=stop.job_id, step=parse_enum_value(courier_pb.ProgressStep, step))
-            self.decide(Command(ReportProgressRequest(courier_id=name, progress=progress)), now)
+            progress = pb.Progress(job_id=stop.job_id, step=parse_enum_value(pb.ProgressStep, step))
+            self.decide(Command(pb.ReportProgressRequest(courier_id=name, progress=progress)), now)
 
         self._drive_on(name, now)
 

@@ -16,7 +16,7 @@ import numpy as np
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, duration_us
 from dispatcher.policy import validate_policy
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from load_tests.simulation.instances.cargo import DROPOFF, PICKUP, VIA, Waypoint
 from load_tests.traces.cargo import SPEED_MPS, CargoInstance, Customer, Vehicle
 
@@ -139,7 +139,7 @@ def _check_customers(
 # --- The policy
 
 
-def apply_cargo_rules(policy: policy_pb.Policy, network: str) -> policy_pb.Policy:
+def apply_cargo_rules(policy: pb.Policy, network: str) -> pb.Policy:
     """Return a copy of the policy with the benchmark's rules: its road network, a round every 30 s and no surge.
 
     A policy with its own ``Limits`` is already solving a different problem, so it keeps its batch window. Seats and
@@ -156,7 +156,7 @@ def apply_cargo_rules(policy: policy_pb.Policy, network: str) -> policy_pb.Polic
     return validate_policy(adapted, "policy under the instance's rules")
 
 
-def get_limits(policy: policy_pb.Policy) -> Limits:
+def get_limits(policy: pb.Policy) -> Limits:
     """Return the wait and detour limits that the policy promises each customer."""
     promise = policy.matching.promise
 

@@ -18,8 +18,7 @@ from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.log.files import open_log, write_event, write_log
 from dispatcher.measures import Measures, Reading
 from dispatcher.measures.report import compute_reading, serialise_reading
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.events_pb2 import Event
+from gig.v1 import pb
 from load_tests.simulation.instances import cargo_check, meal_days
 from load_tests.simulation.instances.cargo import CargoSimulation, read_routes, summarise, write_routes
 from load_tests.simulation.instances.cargo_check import apply_cargo_rules, get_limits
@@ -41,7 +40,7 @@ class Task:
     """An instance to replay. For Cargo, ``vehicles`` limits the fleet to the first N vehicles; None uses them all."""
 
     path: Path
-    policy: policy_pb.Policy
+    policy: pb.Policy
     out: Path
     vehicles: int | None
 
@@ -131,7 +130,7 @@ def _replay_judged(format_name: str, task: Task) -> Result:
 
     with open_log(task.out / LOG, "wb") as log, progress_bar(f"Replaying {trace.metadata.name}") as report:
 
-        def record(events: list[Event]) -> None:
+        def record(events: list[pb.Event]) -> None:
             for event in events:
                 write_event(log, event)
                 measures.apply(event)
@@ -145,7 +144,7 @@ def _replay_judged(format_name: str, task: Task) -> Result:
     return {"feasible": not violations, "violations": len(violations), **meal_days.summarise(day)}, violations
 
 
-def _write_log(events: Sequence[Event], out: Path) -> None:
+def _write_log(events: Sequence[pb.Event], out: Path) -> None:
     """Write the event log and the measures computed from it."""
     write_log(out / LOG, events)
     _write_measures(compute_reading(events), out)

@@ -5,10 +5,10 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Sequence
 
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 
-def summarise_log(events: Sequence[events_pb.Event], round_s: Sequence[float]) -> dict[str, float | int | str | None]:
+def summarise_log(events: Sequence[pb.Event], round_s: Sequence[float]) -> dict[str, float | int | str | None]:
     """Return the round timings in wall-clock milliseconds, and the log's length and hash.
 
     Args:
@@ -27,7 +27,7 @@ def summarise_rounds(round_s: Sequence[float]) -> dict[str, float | int | None]:
     }
 
 
-def log_sha256(events: Sequence[events_pb.Event]) -> str:
+def log_sha256(events: Sequence[pb.Event]) -> str:
     """Return the SHA-256 digest of the events, serialised deterministically and concatenated."""
     digest = hashlib.sha256()
     for event in events:

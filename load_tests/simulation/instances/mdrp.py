@@ -24,14 +24,7 @@ from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.measures import Measures
 from dispatcher.policy import validate_policy
 from geo.units import Bools, Floats, to_e7
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest, ReportProgressRequest
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from load_tests.simulation.engine import Action, Priority, Simulation
 from load_tests.simulation.instances.log_summary import summarise_log
 from load_tests.traces.errors import TraceError
@@ -39,9 +32,7 @@ from load_tests.traces.mdrp import DAY_START_US, Instance, MealOrder, Parameters
 from services.runtime.progress import ProgressCallback, ignore_progress
 
 # MDRP has no vehicle or capacity constraints; the policy decides how many orders are bundled.
-PROFILE = courier_pb.CourierProfile(
-    vehicle_type=types_pb.VEHICLE_TYPE_CAR, capacity=types_pb.Load(parcels=100, weight_grams=1)
-)
+PROFILE = pb.CourierProfile(vehicle_type=pb.VEHICLE_TYPE_CAR, capacity=pb.Load(parcels=100, weight_grams=1))
 
 
 @dataclass(slots=True, kw_only=True)
@@ -68,8 +59,8 @@ class Day:
     """A replayed day, with its log and its deliveries in assignment order."""
 
     instance: Instance
-    policy: policy_pb.Policy
-    events: list[events_pb.Event]
+    policy: pb.Policy
+    events: list[pb.Event]
     deliveries: list[Delivery]
     # The wall-clock duration of each matching round, in seconds.
     round_s: list[float]
@@ -78,8 +69,8 @@ class Day:
 class MdrpSimulation(Simulation):
     """Simulates one MDRP instance."""
 
-    def __init__(self, instance: Instance, policy: policy_pb.Policy) -> None:
-        self.events: list[events_pb.Event] = []
+    def __init__(self, instance: Instance, policy: pb.Policy) -> None:
+        self.events: list[pb.Event] = []
         super().__init__(Market.new(), policy, DAY_START_US, self.events.extend)
         self._instance = instance
         self._deliveries: list[Delivery] = []
@@ -107,25 +98,25 @@ class MdrpSimulation(Simulation):
     # --- shifts and orders
 
     def _build_online_action(self, shift: Shift) -> Action:
-        position = types_pb.Position(latitude=shift.y, longitude=shift.x)
-        online = courier_pb.GoOnline(profile=PROFILE, position=position, shift_end=timestamp(minute_to_us(shift.off)))
-        return lambda now: self.decide(Command(GoOnlineRequest(courier_id=shift.name, online=online)), now)
+        position = pb.Position(latitude=shift.y, longitude=shift.x)
+        online = pb.GoOnline(profile=PROFILE, position=position, shift_end=timestamp(minute_to_us(shift.off)))
+        return lambda now: self.decide(Command(pb.GoOnlineRequest(courier_id=shift.name, online=online)), now)
 
     def _build_offline_action(self, shift: Shift) -> Action:
         return lambda now: self.decide(
-            Command(GoOfflineRequest(courier_id=shift.name, offline=courier_pb.GoOffline(reason="end of shift"))), now
+            Command(pb.GoOfflineRequest(courier_id=shift.name, offline=pb.GoOffline(reason="end of shift"))), now
         )
 
     def _build_place_action(self, order: MealOrder) -> Action:
         restaurant = self._instance.restaurants[order.restaurant]
-        spec = job_pb.JobSpec(
-            kind=types_pb.JOB_KIND_DELIVERY,
-            pickup=types_pb.Place(position=types_pb.Position(latitude=restaurant.y, longitude=restaurant.x)),
-            dropoff=types_pb.Place(position=types_pb.Position(latitude=order.y, longitude=order.x)),
-            load=types_pb.Load(parcels=1),
+        spec = pb.JobSpec(
+            kind=pb.JOB_KIND_DELIVERY,
+            pickup=pb.Place(position=pb.Position(latitude=restaurant.y, longitude=restaurant.x)),
+            dropoff=pb.Place(position=pb.Position(latitude=order.y, longitude=order.x)),
+            load=pb.Load(parcels=1),
             pickup_after=timestamp(minute_to_us(order.ready)),
         )
-        command = Command(PlaceJobRequest(client_id=order.restaurant, spec=spec), item_id=order.name)
+        command = Command(pb.PlaceJobRequest(client_id=order.restaurant, spec=spec), item_id=order.name)
 
         def place(now: int) -> None:
             try:
@@ -149,16 +140,16 @@ class MdrpSimulation(Simulation):
         self._moved_ids = set(queries.courier_ids(self.market, delta.numbers))
         return delta
 
-    def drive(self, offer: offer_pb.Offer, now: int) -> None:
+    def drive(self, offer: pb.Offer, now: int) -> None:
         """Schedule the route for an accepted offer."""
-        sequence = [self._orders[stop.job_id] for stop in offer.plan if stop.purpose == job_pb.STOP_PURPOSE_DROPOFF]
+        sequence = [self._orders[stop.job_id] for stop in offer.plan if stop.purpose == pb.STOP_PURPOSE_DROPOFF]
         delivery = self._plan_delivery(tuple(sequence), offer.courier_id, (now - DAY_START_US) / MINUTE_US)
         self._deliveries.append(delivery)
 
         half_dropoff = self._instance.parameters.dropoff_service / 2
-        arrived = courier_pb.PROGRESS_STEP_ARRIVED
-        picked_up = courier_pb.PROGRESS_STEP_PICKED_UP
-        completed = courier_pb.PROGRESS_STEP_COMPLETED
+        arrived = pb.PROGRESS_STEP_ARRIVED
+        picked_up = pb.PROGRESS_STEP_PICKED_UP
+        completed = pb.PROGRESS_STEP_COMPLETED
         for order, dropoff in zip(delivery.orders, delivery.dropoffs, strict=True):
             self._report(delivery, order, delivery.assigned + delivery.minutes_to_restaurant, arrived)
             self._report(delivery, order, delivery.pickup, picked_up)
@@ -169,11 +160,9 @@ class MdrpSimulation(Simulation):
         self._places[offer.courier_id] = (last.name, last.x, last.y)
         self._moved_ids.add(offer.courier_id)
 
-    def _report(
-        self, delivery: Delivery, order: MealOrder, minute: float, step: courier_pb.ProgressStep.ValueType
-    ) -> None:
-        progress = courier_pb.Progress(job_id=order.name, step=step)
-        command = Command(ReportProgressRequest(courier_id=delivery.courier, progress=progress))
+    def _report(self, delivery: Delivery, order: MealOrder, minute: float, step: pb.ProgressStep.ValueType) -> None:
+        progress = pb.Progress(job_id=order.name, step=step)
+        command = Command(pb.ReportProgressRequest(courier_id=delivery.courier, progress=progress))
         self.schedule(minute_to_us(minute), Priority.PROGRESS, lambda now: self.decide(command, now))
 
     def _plan_delivery(self, orders: tuple[MealOrder, ...], courier: str, assigned: float) -> Delivery:
@@ -215,7 +204,7 @@ class MdrpSimulation(Simulation):
 # --- The policy
 
 
-def apply_instance_rules(policy: policy_pb.Policy, parameters: Parameters) -> policy_pb.Policy:
+def apply_instance_rules(policy: pb.Policy, parameters: Parameters) -> pb.Policy:
     """Return a copy of the policy with the MDRP rules applied, keeping its solver, weights, lead time and commitment.
 
     Rounds run every minute. Each bundle is collected from one restaurant in a single visit, and couriers receive no
@@ -237,7 +226,7 @@ def apply_instance_rules(policy: policy_pb.Policy, parameters: Parameters) -> po
     adapted.tax_basis_points = 0
 
     adapted.travel.planar.CopyFrom(
-        policy_pb.PlanarTravel(
+        pb.PlanarTravel(
             metres_per_minute=parameters.metres_per_minute,
             round_up_to=duration(MINUTE_US),
             pickup_service=duration(round(parameters.pickup_service * MINUTE_US)),
@@ -245,15 +234,15 @@ def apply_instance_rules(policy: policy_pb.Policy, parameters: Parameters) -> po
         )
     )
 
-    kind = types_pb.JOB_KIND_DELIVERY
+    kind = pb.JOB_KIND_DELIVERY
     cents = round(parameters.pay_per_order * 100)
     del adapted.fares[:]
     del adapted.pays[:]
     adapted.fares.add(kind=kind, base=cents)
     adapted.pays.add(kind=kind, base=cents)
     adapted.floors.add(
-        counts=policy_pb.COUNTED_WORK_PLANNED,
-        settled=policy_pb.SETTLED_BY_SHIFT,
+        counts=pb.COUNTED_WORK_PLANNED,
+        settled=pb.SETTLED_BY_SHIFT,
         rates=[{"per_hour": round(parameters.guaranteed_pay_per_hour * 100)}],
     )
 

@@ -17,8 +17,7 @@ from typing import Any
 
 from dispatcher.core.times import MINUTE_US, SECOND
 from dispatcher.market import Market, queries
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from load_tests.simulation.behaviour import settings as behaviours
 from load_tests.simulation.engine import EventSink
 from load_tests.simulation.instances.log_summary import summarise_rounds
@@ -56,7 +55,7 @@ class JudgedDay:
 
 def replay_judged(
     trace: Trace,
-    policy: policy_pb.Policy,
+    policy: pb.Policy,
     sink: EventSink = lambda _events: None,
     progress: ProgressCallback = ignore_progress,
 ) -> JudgedDay:
@@ -76,7 +75,7 @@ def replay_judged(
     market = Market.new()
     pays: list[int] = []
 
-    def observe(events: list[events_pb.Event]) -> None:
+    def observe(events: list[pb.Event]) -> None:
         for event in events:
             if event.HasField("job_completed"):
                 job = queries.job(market, event.job_completed.job_id)

@@ -7,8 +7,7 @@ import numpy as np
 from dispatcher import policy as policies
 from dispatcher.core.times import SECOND
 from dispatcher.pricing.tariffs import Rates, fill_price, to_rates
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from load_tests.simulation.behaviour.settings import Behaviour, Usual
 from load_tests.simulation.replay.day import KINDS, Day
 from load_tests.traces.errors import TraceError
@@ -37,7 +36,7 @@ def check_currency(trace: Trace, behaviour: Behaviour, currency: str) -> None:
 
 def compute_trip_price(rates: Rates, metres: float, seconds: float) -> int:
     """Return the price of a trip in minor units."""
-    return fill_price(types_pb.Price(), rates, round(metres), round(seconds))
+    return fill_price(pb.Price(), rates, round(metres), round(seconds))
 
 
 class BaselinePrices:
@@ -60,7 +59,7 @@ class BaselinePrices:
         ]
 
         # For each column: the rates per job kind, the recorded amounts, and the scale factor for the rates.
-        self._sources: dict[str, tuple[dict[types_pb.JobKind.ValueType, Rates], list[int], float]] = {}
+        self._sources: dict[str, tuple[dict[pb.JobKind.ValueType, Rates], list[int], float]] = {}
         scale = 1.0
         for column, own_tariff, tariffs in (
             (FARE, baseline.fare, default_policy.fares),
@@ -81,7 +80,7 @@ class BaselinePrices:
                 scale = int(recorded.sum()) / default_total
             self._sources[column] = rates, recorded.tolist(), scale
 
-    def amount(self, column: str, row: int, job: job_pb.Job | None = None) -> float:
+    def amount(self, column: str, row: int, job: pb.Job | None = None) -> float:
         """Return a request's baseline FARE or PAY. Pass the priced ``job`` to take its stops into account."""
         rates, recorded, scale = self._sources[column]
         if recorded[row]:

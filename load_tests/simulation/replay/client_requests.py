@@ -13,10 +13,7 @@ from dispatcher.market import queries
 from dispatcher.market.job_model.stops import due_pickup_us
 from dispatcher.market.rounds.availability import RESOLUTION
 from geo.positions.cells import cell_at
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
-from gig.v1.pay_service_pb2 import AddTipRequest
-from gig.v1.rating_service_pb2 import RateJobRequest
+from gig.v1 import pb
 from load_tests.simulation.behaviour.orders import build_spec
 from load_tests.simulation.behaviour.population import GIVE_UP_REASON, WAITING, Population
 from load_tests.simulation.engine import NEVER, Priority, Simulation
@@ -100,18 +97,18 @@ class ClientRequests:
         job = queries.job(self._simulation.market, self._requests.ids[row])
 
         for rating in self._population.draw_ratings(request, job, courier):
-            rater_id = job.client_id if rating.rater == job_pb.ACTOR_CLIENT else job.courier_id
-            call = RateJobRequest(job_id=job.job_id, rater_id=rater_id)
+            rater_id = job.client_id if rating.rater == pb.ACTOR_CLIENT else job.courier_id
+            call = pb.RateJobRequest(job_id=job.job_id, rater_id=rater_id)
             call.MergeFrom(rating)
             self._decide(Command(call), now)
 
         if amount := self._population.draw_tip_minor(request):
-            self._decide(Command(AddTipRequest(client_id=job.client_id, job_id=job.job_id, minor_units=amount)), now)
+            self._decide(Command(pb.AddTipRequest(client_id=job.client_id, job_id=job.job_id, minor_units=amount)), now)
 
     def _quote(self, quote: Quote, row: int | None, now: int) -> None:
         """Request a quote. ``row`` is the resulting request's row, or None if the client did not accept the quote."""
         if row is None:
-            spec = job_pb.JobSpec(kind=KINDS[quote.kind])
+            spec = pb.JobSpec(kind=KINDS[quote.kind])
             start = spec.pickup.position
             end = spec.dropoff.position
             start.latitude = quote.pickup_latitude
@@ -125,7 +122,7 @@ class ClientRequests:
 
         try:
             self._simulation.decide(
-                Command(QuoteJobRequest(client_id=quote.person_id, spec=spec), item_id=quote.about), now
+                Command(pb.QuoteJobRequest(client_id=quote.person_id, spec=spec), item_id=quote.about), now
             )
         except DispatchError:
             self.refused["recorded quotes"] += 1
@@ -141,9 +138,9 @@ class ClientRequests:
         client_id = requests.clients[row]
         command: Command
         if queries.jobs(self._simulation.market).get(job_id) is None:
-            command = Command(PlaceJobRequest(client_id=client_id, spec=self._build_spec(row)), item_id=job_id)
+            command = Command(pb.PlaceJobRequest(client_id=client_id, spec=self._build_spec(row)), item_id=job_id)
         else:
-            command = Command(PlaceJobRequest(quote_id=job_id, client_id=client_id))
+            command = Command(pb.PlaceJobRequest(quote_id=job_id, client_id=client_id))
 
         try:
             events = self._simulation.market.decide(command, now)
@@ -161,7 +158,7 @@ class ClientRequests:
         for at_us, states in self._population.list_cancellations(row, job):
             self._simulation.schedule(at_us, Priority.CANCEL, partial(self._give_up, job_id, states))
 
-    def _will_order(self, row: int, job: job_pb.Job, outlook: Outlook, now: int) -> bool:
+    def _will_order(self, row: int, job: pb.Job, outlook: Outlook, now: int) -> bool:
         """Return whether the client orders, given the job's price and the expected wait for a courier."""
         simulation = self._simulation
         kind = job.kind
@@ -177,7 +174,7 @@ class ClientRequests:
         outlook.add_request(is_ordered)
         return is_ordered
 
-    def _build_spec(self, row: int) -> job_pb.JobSpec:
+    def _build_spec(self, row: int) -> pb.JobSpec:
         scenario = self._scenario
         return build_spec(scenario.day.build_request(row), scenario.behaviour, scenario.policy)
 
@@ -187,7 +184,7 @@ class ClientRequests:
             return
 
         courier_id = "" if job.state in WAITING else job.courier_id
-        cancel = CancelJobRequest(job_id=job_id, client_id=job.client_id, reason=GIVE_UP_REASON)
+        cancel = pb.CancelJobRequest(job_id=job_id, client_id=job.client_id, reason=GIVE_UP_REASON)
         self._simulation.decide(Command(cancel), now)
         if courier_id:
             self._on_courier_released(courier_id, now)

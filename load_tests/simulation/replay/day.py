@@ -13,9 +13,7 @@ from dispatcher.core.times import DAY_US, HOUR_US, MINUTE_US, SECOND
 from geo.travel.models import TravelTime
 from geo.travel.roads.table import RoadTable
 from geo.units import Ints
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.rating_service_pb2 import RateJobRequest
+from gig.v1 import pb
 from load_tests.simulation.behaviour.orders import Request
 from load_tests.simulation.behaviour.settings import Behaviour, Shifts
 from load_tests.simulation.replay.roster import (
@@ -40,7 +38,7 @@ MAX_DAYS = 3 * 366
 MAX_BOOKING_US = 90 * DAY_US
 # Generated shifts assume that a booking needs a courier this long before its pickup.
 BOOKING_LEAD_US = 30 * MINUTE_US
-KINDS = {"ride": types_pb.JOB_KIND_RIDE, "delivery": types_pb.JOB_KIND_DELIVERY}
+KINDS = {"ride": pb.JOB_KIND_RIDE, "delivery": pb.JOB_KIND_DELIVERY}
 # A longer wait for a recorded pickup indicates a data error, or a booking that the trace does not mark as one.
 MAX_LEAD_US = 2 * HOUR_US
 
@@ -66,7 +64,7 @@ class Requests:
 
     ids: list[str]
     clients: list[str]
-    kinds: list[types_pb.JobKind.ValueType]
+    kinds: list[pb.JobKind.ValueType]
     at_us: list[int]
     ready_us: list[int]
     pickup_before_us: list[int]
@@ -78,11 +76,11 @@ class Requests:
     persons: list[int]
     parcels: list[int]
     weight_grams: list[int]
-    goods: list[types_pb.Goods.ValueType]
+    goods: list[pb.Goods.ValueType]
     trip_us: list[int]
     boarding_us: list[int]
     tip_minor: list[int]
-    stops: dict[str, list[job_pb.Stop]]
+    stops: dict[str, list[pb.Stop]]
     couriers: list[str | None]
 
     def __len__(self) -> int:
@@ -109,14 +107,14 @@ class Day:
     end_us: int
     seats: int = 0
     actions: list[Action] = field(default_factory=list)
-    ratings: dict[str, list[RateJobRequest]] = field(default_factory=dict)
+    ratings: dict[str, list[pb.RateJobRequest]] = field(default_factory=dict)
 
     def build_request(self, row: int) -> Request:
         """Build a ``Request`` from the given row."""
         requests = self.requests
         stops = requests.stops.get(requests.ids[row], ())
 
-        load = types_pb.Load(
+        load = pb.Load(
             persons=requests.persons[row], parcels=requests.parcels[row], weight_grams=requests.weight_grams[row]
         )
         if not (load.persons or load.parcels) and self.trace.metadata.plane is not None:
@@ -147,10 +145,10 @@ class Day:
         )
 
     @property
-    def largest_vehicle(self) -> types_pb.VehicleType.ValueType:
+    def largest_vehicle(self) -> pb.VehicleType.ValueType:
         """The vehicle type for large parties: a van if the fleet has any, and otherwise a car."""
-        van = types_pb.VEHICLE_TYPE_VAN
-        return van if van in self.roster.vehicles else types_pb.VEHICLE_TYPE_CAR
+        van = pb.VEHICLE_TYPE_VAN
+        return van if van in self.roster.vehicles else pb.VEHICLE_TYPE_CAR
 
 
 def prepare(trace: Trace, behaviour: Behaviour, seed: int, roads: RoadTable | None = None) -> Day:
@@ -202,12 +200,12 @@ def prepare(trace: Trace, behaviour: Behaviour, seed: int, roads: RoadTable | No
     )
 
 
-def _group_ratings(actions: list[Action]) -> dict[str, list[RateJobRequest]]:
-    ratings: dict[str, list[RateJobRequest]] = {}
+def _group_ratings(actions: list[Action]) -> dict[str, list[pb.RateJobRequest]]:
+    ratings: dict[str, list[pb.RateJobRequest]] = {}
     for action in actions:
         if isinstance(action, Rating):
-            rater = job_pb.ACTOR_CLIENT if action.role == "client" else job_pb.ACTOR_COURIER
-            rating = RateJobRequest(rater=rater, stars=action.stars, tags=action.tags)
+            rater = pb.ACTOR_CLIENT if action.role == "client" else pb.ACTOR_COURIER
+            rating = pb.RateJobRequest(rater=rater, stars=action.stars, tags=action.tags)
             ratings.setdefault(action.about, []).append(rating)
 
     return ratings
@@ -318,7 +316,7 @@ def _build_requests(trace: Trace) -> Requests:
         persons=table["persons"].to_pylist(),
         parcels=_list_integers(table["parcels"]),
         weight_grams=_list_integers(table["weight_grams"]),
-        goods=[GOODS.get(name, types_pb.GOODS_UNSPECIFIED) for name in table["goods"].to_pylist()],
+        goods=[GOODS.get(name, pb.GOODS_UNSPECIFIED) for name in table["goods"].to_pylist()],
         trip_us=[0 if request_id in stops else trip for request_id, trip in zip(ids, trip_durations_us, strict=True)],
         boarding_us=boarding_us.tolist(),
         tip_minor=_list_integers(table["recorded_tip_minor"]),

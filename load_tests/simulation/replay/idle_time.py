@@ -18,7 +18,7 @@ from dispatcher.market.job_model.stops import StopKey
 from geo.positions.cells import cell_centre
 from geo.travel.fitting import MAX_TRIP_MPS
 from geo.travel.models import great_circle_m
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from load_tests.random_streams import RngStream, draw
 from load_tests.simulation.behaviour import choices
 from load_tests.simulation.engine import Action, Priority
@@ -243,7 +243,7 @@ class IdleTime:
         latitude, longitude = centres[int(gain.argmax())].tolist()
         return latitude, longitude
 
-    def consider_advice(self, courier: SimulatedCourier, nudge: courier_pb.Nudge, now: int) -> None:
+    def consider_advice(self, courier: SimulatedCourier, nudge: pb.Nudge, now: int) -> None:
         """Decide whether a courier follows a nudge, and reposition them if so."""
         if choices.follows_advice(self._model.advice, self._seed, courier.number, now):
             courier.advised_until_us = timestamp_us(nudge.expire_time)

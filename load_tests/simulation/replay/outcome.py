@@ -21,9 +21,7 @@ from dispatcher.market.job_model.stops import FIRST, due_pickup_us
 from dispatcher.measures import CATALOGUE, Measures, Reading, Window
 from dispatcher.measures.declaration import Measure
 from geo.units import Floats
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.policy_pb2 import STANDING_LEVEL_GOOD, StandingLevel
+from gig.v1 import pb
 from load_tests.traces.schema import TIME, build_table, build_table_from_rows
 
 JOBS = pa.schema(
@@ -108,16 +106,16 @@ class Record:
     # Metres driven for jobs since the window started: up to the end of its last request, and up to now.
     driven_m: int = 0
     _driven_so_far_m: int = 0
-    _worst_levels: dict[str, StandingLevel.ValueType] = field(default_factory=dict)
+    _worst_levels: dict[str, pb.StandingLevel.ValueType] = field(default_factory=dict)
     _measures: Measures = field(init=False)
-    _batch: list[events_pb.Event] = field(default_factory=list)
+    _batch: list[pb.Event] = field(default_factory=list)
     _hash: Any = field(default_factory=hashlib.sha256)
     _jobs: dict[str, list[Any]] = field(default_factory=lambda: {name: [] for name in JOBS.names})
 
     def __post_init__(self) -> None:
         self._measures = Measures(window=self.window)
 
-    def add(self, events: list[events_pb.Event]) -> None:
+    def add(self, events: list[pb.Event]) -> None:
         """Add events that the market has applied."""
         for event in events:
             body = event.WhichOneof("body")
@@ -130,7 +128,7 @@ class Record:
                 self._jobs["tip_minor"][-1] = event.tip_added.job.money.tip_minor_units
             elif body == "standing_changed":
                 change = event.standing_changed.change
-                worst = self._worst_levels.get(change.person_id, STANDING_LEVEL_GOOD)
+                worst = self._worst_levels.get(change.person_id, pb.STANDING_LEVEL_GOOD)
                 self._worst_levels[change.person_id] = max(worst, change.after)
             if self.log is not None:
                 write_event(self.log, event)
@@ -144,7 +142,7 @@ class Record:
         self._batch = []
 
         # Events have no map fields, so equal events serialise to identical bytes.
-        self._hash.update(b"".join(map(events_pb.Event.SerializeToString, batch)))
+        self._hash.update(b"".join(map(pb.Event.SerializeToString, batch)))
         for event in batch:
             self._measures.apply(event)
 
@@ -177,7 +175,7 @@ class Record:
         if self.keeps_jobs:
             self._add_job_row(job, state, wait_s)
 
-    def _add_job_row(self, job: job_pb.Job, state: str, wait_s: float | None) -> None:
+    def _add_job_row(self, job: pb.Job, state: str, wait_s: float | None) -> None:
         pickup = job.stops[FIRST]
         row = (
             job.job_id,
@@ -242,7 +240,7 @@ class Record:
                 record.metres,
                 *self.draw_traits(courier_id),
                 *self._read_score(courier_id),
-                value_name(StandingLevel, self._worst_levels.get(courier_id, STANDING_LEVEL_GOOD)),
+                value_name(pb.StandingLevel, self._worst_levels.get(courier_id, pb.STANDING_LEVEL_GOOD)),
             )
             for courier_id, record in records
             if record.time.online_us or record.offers_made or record.earned
@@ -280,12 +278,12 @@ class Record:
         }
 
 
-def _was_begun_in_time(stop: job_pb.JobStop) -> bool:
+def _was_begun_in_time(stop: pb.JobStop) -> bool:
     """Return whether service at a stop started within its time window. The service itself may run past the end."""
     return timestamp_us(stop.end_time) - duration_us(stop.service_time) <= timestamp_us(stop.before)
 
 
-def _compute_wait_s(job: job_pb.Job, placed_us: int) -> float:
+def _compute_wait_s(job: pb.Job, placed_us: int) -> float:
     """Return the seconds from the request (or the due pickup time, if later) to the pickup."""
     start_us = max(placed_us, due_pickup_us(job))
     wait_us = timestamp_us(job.stops[FIRST].end_time) - start_us

@@ -21,10 +21,7 @@ from dispatcher.market import Market, Round, queries
 from dispatcher.pricing.plugins import validate_amount
 from dispatcher.pricing.prices import PLUGIN, append_line
 from geo.units import Floats, Ints
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from load_tests.simulation.replay.idle_time import SimulatedCourier
 from matching.problem import Couriers, Problem
 
@@ -129,15 +126,15 @@ class Profiles:
         self._draw_tip = draw_tip
         self._histories = defaultdict[str, _History](_History)
 
-    def record_answers(self, events: list[events_pb.Event]) -> None:
+    def record_answers(self, events: list[pb.Event]) -> None:
         """Update the acceptance histories. Withdrawn offers do not count."""
         for event in events:
             answer = event.offer_answered
-            if answer.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED:
+            if answer.outcome == pb.OFFER_OUTCOME_ACCEPTED:
                 self._histories[answer.courier_id].accepted += 1
-            elif answer.outcome == courier_pb.OFFER_OUTCOME_DECLINED:
+            elif answer.outcome == pb.OFFER_OUTCOME_DECLINED:
                 self._histories[answer.courier_id].declined_us = timestamp_us(event.time)
-            elif answer.outcome != courier_pb.OFFER_OUTCOME_TIMED_OUT:
+            elif answer.outcome != pb.OFFER_OUTCOME_TIMED_OUT:
                 continue
             self._histories[answer.courier_id].offers += 1
 
@@ -151,7 +148,7 @@ class Profiles:
             columns[field.name] = np.array([getattr(profile, field.name) for profile in profiles])
         return replace(round_.problem, couriers=ProfiledCouriers(**columns))
 
-    def set_pay(self, plugin: Plugin, events: list[events_pb.Event]) -> None:
+    def set_pay(self, plugin: Plugin, events: list[pb.Event]) -> None:
         """Let a plugin set the pay of new offers, before the market applies them.
 
         Hourly couriers and reserved jobs are skipped, because their pay is already agreed.
@@ -168,10 +165,10 @@ class Profiles:
                 problem = self._build_pay_problem(offer, index)
                 pay = plugin.call(problem, lambda amount: validate_amount("pay", amount), f"job {job.job_id}")
                 change = pay - problem.pay
-                append_line(job.pay, types_pb.PriceLine(kind=PLUGIN, minor_units=change, rule=plugin.name))
+                append_line(job.pay, pb.PriceLine(kind=PLUGIN, minor_units=change, rule=plugin.name))
                 offer.pay.minor_units += change
 
-    def _build_pay_problem(self, offer: offer_pb.Offer, index: int) -> PayProblem:
+    def _build_pay_problem(self, offer: pb.Offer, index: int) -> PayProblem:
         job = offer.jobs[index]
         now_us = timestamp_us(offer.make_time)
         record = queries.couriers(self._market)[offer.courier_id]
@@ -179,7 +176,7 @@ class Profiles:
             job_id=job.job_id,
             courier=self._build_profile(offer.courier_id, now_us),
             nth_job=self._couriers[offer.courier_id].completed_jobs + len(record.job_ids) + index + 1,
-            vehicle=value_name(types_pb.VehicleType, record.profile.vehicle_type),
+            vehicle=value_name(pb.VehicleType, record.profile.vehicle_type),
             fare=queries.jobs(self._market)[job.job_id].fare.total.minor_units,
             pay=job.pay.total.minor_units,
             tip=self._draw_tip(job.job_id),

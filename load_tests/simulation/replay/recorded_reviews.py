@@ -12,10 +12,7 @@ from dispatcher.core.messages import parse_enum_value, value_name
 from dispatcher.core.times import timestamp_us
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import DecisionKey, find_decisions
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest
+from gig.v1 import pb
 from load_tests.simulation.engine import Priority, Simulation
 from load_tests.simulation.replay.day import Day
 from load_tests.traces.actions import Contest, Opinion, ReviewRequest
@@ -37,7 +34,7 @@ class RecordedReviews:
         self._actions = [action for action in day.actions if isinstance(action, Contest | Opinion | ReviewRequest)]
 
         # The replay's decisions, keyed by job or person.
-        self._decisions: dict[str, list[tuple[DecisionKey, events_pb.Event]]] = {}
+        self._decisions: dict[str, list[tuple[DecisionKey, pb.Event]]] = {}
         # Contests whose decision has not been made yet, keyed by job or person.
         self._waiting_contests: dict[str, list[Contest]] = {}
         # The recorded opinions, keyed by topic (see ``Topics.identify``) and then by recorded review ID.
@@ -67,7 +64,7 @@ class RecordedReviews:
             else:
                 self._simulation.schedule(action.time, Priority.REVIEW, partial(self._request_review, action))
 
-    def _schedule_reactions(self, events: list[events_pb.Event]) -> None:
+    def _schedule_reactions(self, events: list[pb.Event]) -> None:
         """Schedule the recorded reactions to events that the market is about to apply."""
         for event in events:
             now = timestamp_us(event.time)
@@ -87,7 +84,7 @@ class RecordedReviews:
         """Contest the latest matching decision about the same person or, failing that, another in the same role."""
         candidates = []
         for key, event in self._decisions[contest.about]:
-            if value_name(transparency_pb.DecisionKind, key.kind) != contest.kind:
+            if value_name(pb.DecisionKind, key.kind) != contest.kind:
                 continue
             if self._topics.get_role(key.person_id) != contest.role:
                 continue
@@ -107,12 +104,12 @@ class RecordedReviews:
 
     def _request_review(self, request: ReviewRequest, now: int) -> None:
         command = Command(
-            OpenReviewRequest(operator_id=request.person_id, subject_id=request.about, statement=STATEMENT)
+            pb.OpenReviewRequest(operator_id=request.person_id, subject_id=request.about, statement=STATEMENT)
         )
         if self._decide(command, now):
             self._missed[request.action] -= 1
 
-    def _plan_review(self, review: transparency_pb.Review, now: int) -> None:
+    def _plan_review(self, review: pb.Review, now: int) -> None:
         topic = tuple(self._topics.identify(review).values())
         opinions_by_review = self._opinions.get(topic)
         if not opinions_by_review:
@@ -136,7 +133,7 @@ class RecordedReviews:
 
         if busy_until > now:
             self._schedule_claim(review_id, opinions, busy_until)
-        elif self._decide(Command(ClaimReviewRequest(reviewer_id=opinion.person_id, review_id=review_id)), now):
+        elif self._decide(Command(pb.ClaimReviewRequest(reviewer_id=opinion.person_id, review_id=review_id)), now):
             at_us = now + opinion.spent_us
             self._busy_until[opinion.person_id] = at_us
             self._simulation.schedule(at_us, Priority.OPINION, partial(self._give_opinion, review_id, opinions))
@@ -146,12 +143,12 @@ class RecordedReviews:
     def _give_opinion(self, review_id: str, opinions: list[Opinion], now: int) -> None:
         opinion = opinions[0]
         command = Command(
-            DecideReviewRequest(
+            pb.DecideReviewRequest(
                 reviewer_id=opinion.person_id,
                 review_id=review_id,
-                outcome=parse_enum_value(transparency_pb.ReviewOutcome, opinion.outcome),
+                outcome=parse_enum_value(pb.ReviewOutcome, opinion.outcome),
                 reason="x" * opinion.reason_length,
-                level=parse_enum_value(policy_pb.StandingLevel, opinion.level),
+                level=parse_enum_value(pb.StandingLevel, opinion.level),
                 compensation_minor_units=opinion.compensation_minor,
             )
         )

@@ -16,17 +16,17 @@ import pyarrow as pa
 from dispatcher.core.times import HOUR_US, MINUTE_US, SECOND
 from geo.travel.models import TravelTime
 from geo.units import Floats, Ints
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from load_tests.random_streams import RngStream, draw_many, normal_quantiles
 from load_tests.simulation.behaviour.settings import Chains, Shifts
 
 VEHICLES = {
-    "car": types_pb.VEHICLE_TYPE_CAR,
-    "van": types_pb.VEHICLE_TYPE_VAN,
-    "motorcycle": types_pb.VEHICLE_TYPE_MOTORCYCLE,
-    "bicycle": types_pb.VEHICLE_TYPE_BICYCLE,
-    "cargo_bike": types_pb.VEHICLE_TYPE_CARGO_BIKE,
-    "foot": types_pb.VEHICLE_TYPE_FOOT,
+    "car": pb.VEHICLE_TYPE_CAR,
+    "van": pb.VEHICLE_TYPE_VAN,
+    "motorcycle": pb.VEHICLE_TYPE_MOTORCYCLE,
+    "bicycle": pb.VEHICLE_TYPE_BICYCLE,
+    "cargo_bike": pb.VEHICLE_TYPE_CARGO_BIKE,
+    "foot": pb.VEHICLE_TYPE_FOOT,
 }
 # A longer gap between requests counts as a lull, such as the night between two evenings. This value is a guess.
 LULL_US = HOUR_US
@@ -64,7 +64,7 @@ class Roster:
     offline_us: list[int]
     latitude: list[float]
     longitude: list[float]
-    vehicles: list[types_pb.VehicleType.ValueType]
+    vehicles: list[pb.VehicleType.ValueType]
     speeds_mps: dict[int, float] = field(default_factory=dict)
     capacities: dict[int, int] = field(default_factory=dict)
     demand_ends_us: dict[int, int] = field(default_factory=dict)
@@ -92,7 +92,7 @@ def build_recorded_roster(shifts: pa.Table) -> Roster:
     offline = shifts["offline_time"].cast(pa.int64()).to_pylist()
     latitude = shifts["latitude"].to_pylist()
     longitude = shifts["longitude"].to_pylist()
-    vehicles = [VEHICLES.get(name, types_pb.VEHICLE_TYPE_CAR) for name in shifts["vehicle"].to_pylist()]
+    vehicles = [VEHICLES.get(name, pb.VEHICLE_TYPE_CAR) for name in shifts["vehicle"].to_pylist()]
     speeds = shifts["speed_mps"].to_pylist()
     capacities = shifts["capacity"].to_pylist()
 
@@ -149,7 +149,7 @@ def draw_roster(model: Shifts, seed: int, demand: DemandColumns) -> Roster:
         offline_us=end_us.tolist(),
         latitude=demand.latitude[home_rows].tolist(),
         longitude=demand.longitude[home_rows].tolist(),
-        vehicles=[types_pb.VEHICLE_TYPE_CAR] * count,
+        vehicles=[pb.VEHICLE_TYPE_CAR] * count,
         demand_ends_us={row: int(last_due_us[row]) for row in np.flatnonzero(is_lull[end_gaps]).tolist()},
     )
 
@@ -208,10 +208,7 @@ def infer_roster(model: Chains, trips: Trips, travel: TravelTime) -> Roster:
         offline_us=(end_us + margin_us).tolist(),
         latitude=starts[:, 0].tolist(),
         longitude=starts[:, 1].tolist(),
-        vehicles=[
-            types_pb.VEHICLE_TYPE_VAN if party > CAR_SEATS else types_pb.VEHICLE_TYPE_CAR
-            for party in max_persons.tolist()
-        ],
+        vehicles=[pb.VEHICLE_TYPE_VAN if party > CAR_SEATS else pb.VEHICLE_TYPE_CAR for party in max_persons.tolist()],
     )
     return _reuse_couriers(shifts, model.shifts_per_courier)
 

@@ -15,9 +15,7 @@ from dispatcher.policy import validate_policy
 from dispatcher.policy.defaults import SIMULATED_RATING_WINDOW_S, by_vehicle
 from geo.travel.models import Planar, StraightLine, TravelTime
 from geo.travel.roads.table import RoadTable
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from load_tests.simulation.behaviour.settings import Behaviour
 from load_tests.simulation.replay.baseline_prices import check_currency
 from load_tests.simulation.replay.day import Day, prepare
@@ -33,9 +31,7 @@ from load_tests.traces.source import TraceMetadata
 TWO_DAYS_S = 2 * 86_400
 
 
-def adapt_policy(
-    policy: policy_pb.Policy, metadata: TraceMetadata, travel: TravelTime, own_travel: bool = False
-) -> policy_pb.Policy:
+def adapt_policy(policy: pb.Policy, metadata: TraceMetadata, travel: TravelTime, own_travel: bool = False) -> pb.Policy:
     """Return a copy of the policy with the trace's travel model and rules.
 
     Args:
@@ -51,7 +47,7 @@ def adapt_policy(
 
     if isinstance(travel, Planar):
         adapted.travel.planar.CopyFrom(
-            policy_pb.PlanarTravel(
+            pb.PlanarTravel(
                 metres_per_minute=travel.metres_per_minute,
                 round_up_to=duration(round(travel.round_up_to_s * SECOND)),
                 pickup_service=duration(round(2 * travel.half_pickup_service_s * SECOND)),
@@ -60,13 +56,13 @@ def adapt_policy(
         )
     elif isinstance(travel, StraightLine) and not own_travel:
         adapted.travel.straight_line.CopyFrom(
-            policy_pb.StraightLineTravel(circuity=travel.circuity, speeds_mps=travel.speeds_mps)
+            pb.StraightLineTravel(circuity=travel.circuity, speeds_mps=travel.speeds_mps)
         )
         if travel.exponent != 1:
             adapted.travel.straight_line.distance_exponent = travel.exponent
     elif isinstance(travel, SimulatedRoads) and not own_travel:
         adapted.travel.roads.CopyFrom(
-            policy_pb.RoadTravel(network=travel.roads.name, speed_factors=travel.hourly.speed_factors)
+            pb.RoadTravel(network=travel.roads.name, speed_factors=travel.hourly.speed_factors)
         )
 
     adapted.travel.trust_stated_speeds = True
@@ -109,7 +105,7 @@ class Scenario:
     """
 
     day: Day
-    policy: policy_pb.Policy
+    policy: pb.Policy
     behaviour: Behaviour
     seed: int
     window: Window
@@ -119,7 +115,7 @@ class Scenario:
 
 def prepare_scenario(
     trace: Trace,
-    policy: policy_pb.Policy,
+    policy: pb.Policy,
     behaviour: Behaviour,
     seed: int,
     *,
@@ -160,20 +156,20 @@ def prepare_scenario(
     )
 
 
-def get_default_capacity(policy: policy_pb.Policy, vehicle: types_pb.VehicleType.ValueType) -> types_pb.Load:
+def get_default_capacity(policy: pb.Policy, vehicle: pb.VehicleType.ValueType) -> pb.Load:
     """Return the policy's capacity for a vehicle type, or an empty ``Load`` if it does not specify one."""
-    return by_vehicle(policy.capacities).get(vehicle, policy_pb.VehicleCapacity()).capacity
+    return by_vehicle(policy.capacities).get(vehicle, pb.VehicleCapacity()).capacity
 
 
-def get_seats(policy: policy_pb.Policy, vehicle: types_pb.VehicleType.ValueType) -> int:
+def get_seats(policy: pb.Policy, vehicle: pb.VehicleType.ValueType) -> int:
     """Return how many passengers a policy allows in a vehicle."""
     return get_default_capacity(policy, vehicle).persons
 
 
-def build_profile(day: Day, policy: policy_pb.Policy, shift: int) -> courier_pb.CourierProfile:
+def build_profile(day: Day, policy: pb.Policy, shift: int) -> pb.CourierProfile:
     """Build the courier profile (vehicle, speed and capacity) for a shift in the roster."""
     vehicle = day.roster.vehicles[shift]
-    profile = courier_pb.CourierProfile(vehicle_type=vehicle, speed_mps=day.roster.speeds_mps.get(shift))
+    profile = pb.CourierProfile(vehicle_type=vehicle, speed_mps=day.roster.speeds_mps.get(shift))
 
     if shift in day.roster.capacities:
         profile.capacity.CopyFrom(get_default_capacity(policy, vehicle))
@@ -192,7 +188,7 @@ def build_profile(day: Day, policy: policy_pb.Policy, shift: int) -> courier_pb.
     return profile
 
 
-def find_supply_warnings(trace: Trace, policy: policy_pb.Policy) -> Iterator[str]:
+def find_supply_warnings(trace: Trace, policy: pb.Policy) -> Iterator[str]:
     """Yield a warning for each supply problem: no couriers, too few seats, or couriers too far from the demand."""
     shifts = trace.shifts
     requests = trace.requests
@@ -204,7 +200,7 @@ def find_supply_warnings(trace: Trace, policy: policy_pb.Policy) -> Iterator[str
         return
 
     if trace.has_recorded_shifts:
-        vehicles = (VEHICLES.get(name, types_pb.VEHICLE_TYPE_CAR) for name in pc.unique(shifts["vehicle"]).to_pylist())
+        vehicles = (VEHICLES.get(name, pb.VEHICLE_TYPE_CAR) for name in pc.unique(shifts["vehicle"]).to_pylist())
         seats = max(get_seats(policy, vehicle) for vehicle in vehicles)
         large_parties = int((requests["persons"].to_numpy() > seats).sum())
         if large_parties:

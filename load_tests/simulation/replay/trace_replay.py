@@ -19,11 +19,7 @@ from dispatcher.market.state.travel_models import Vehicles
 from dispatcher.market.travel.speeds import PROFILES
 from geo.travel.roads.model import Roads
 from geo.units import to_e7_array
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, GoOnlineRequest, ReportProgressRequest
+from gig.v1 import pb
 from load_tests.simulation.behaviour import choices
 from load_tests.simulation.behaviour.population import Population
 from load_tests.simulation.engine import Action, EventSink, Priority, Simulation
@@ -40,9 +36,9 @@ from matching.problem import Problem
 from services.runtime.process import rare_collections
 from services.runtime.progress import ProgressCallback, ignore_progress
 
-ARRIVED = courier_pb.PROGRESS_STEP_ARRIVED
-PICKED_UP = courier_pb.PROGRESS_STEP_PICKED_UP
-COMPLETED = courier_pb.PROGRESS_STEP_COMPLETED
+ARRIVED = pb.PROGRESS_STEP_ARRIVED
+PICKED_UP = pb.PROGRESS_STEP_PICKED_UP
+COMPLETED = pb.PROGRESS_STEP_COMPLETED
 # With a single courier, a job is often out of reach for as long as it waits. Pausing matching avoids hundreds of
 # identical rounds.
 SINGLE_COURIER_PAUSE_US = 60 * SECOND
@@ -153,7 +149,7 @@ class TraceReplay(Simulation):
         self._clients.begin()
         self._reviews.begin()
 
-    def react(self, events: list[events_pb.Event]) -> None:
+    def react(self, events: list[pb.Event]) -> None:
         """Let couriers respond to any nudges that they receive."""
         for event in events:
             if event.HasField("nudge_sent"):
@@ -219,16 +215,16 @@ class TraceReplay(Simulation):
     def go_online(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> None:
         """Bring the courier online at a position."""
         courier.stand(latitude, longitude)
-        online = courier_pb.GoOnline(
+        online = pb.GoOnline(
             profile=build_profile(self.scenario.day, self.policy, courier.shift),
-            position=types_pb.Position(latitude=latitude, longitude=longitude),
+            position=pb.Position(latitude=latitude, longitude=longitude),
             may_reorder=self._is_judged,
         )
         # The market rejects a shift end that is too far in the future, so omit it for very long shifts.
         if courier.shift_end_us <= now + MAX_SHIFT_US:
             online.shift_end.CopyFrom(timestamp(courier.shift_end_us))
 
-        self.decide(Command(GoOnlineRequest(courier_id=courier.courier_id, online=online)), now)
+        self.decide(Command(pb.GoOnlineRequest(courier_id=courier.courier_id, online=online)), now)
         courier.online = True
         courier.on_shift = True
         self._idle_time.begin(courier, now)
@@ -236,7 +232,7 @@ class TraceReplay(Simulation):
     def go_offline(self, courier: SimulatedCourier, reason: str, now: int) -> None:
         """Take a courier who has no jobs offline."""
         self.decide(
-            Command(GoOfflineRequest(courier_id=courier.courier_id, offline=courier_pb.GoOffline(reason=reason))), now
+            Command(pb.GoOfflineRequest(courier_id=courier.courier_id, offline=pb.GoOffline(reason=reason))), now
         )
         courier.online = False
         self._moved_ids.discard(courier.courier_id)
@@ -254,7 +250,7 @@ class TraceReplay(Simulation):
         """
         if courier.online:
             record = self._records[courier.courier_id]
-            if record.state == courier_pb.COURIER_STATE_OFFLINE:
+            if record.state == pb.COURIER_STATE_OFFLINE:
                 courier.online = False
                 self._moved_ids.discard(courier.courier_id)
             elif not record.closing:
@@ -263,8 +259,8 @@ class TraceReplay(Simulation):
                         return
 
                 has_jobs = bool(record.job_ids)
-                request = GoOfflineRequest(
-                    courier_id=courier.courier_id, offline=courier_pb.GoOffline(reason="end of shift")
+                request = pb.GoOfflineRequest(
+                    courier_id=courier.courier_id, offline=pb.GoOffline(reason="end of shift")
                 )
                 self.decide(Command(request), now)
                 if not has_jobs:
@@ -279,7 +275,7 @@ class TraceReplay(Simulation):
 
     # --- offers
 
-    def answer(self, offer: offer_pb.Offer, now: int) -> None:
+    def answer(self, offer: pb.Offer, now: int) -> None:
         """Schedule the courier's answer to an offer, unless they let it time out."""
         courier = self._couriers[offer.courier_id]
         row = self._row_by_job[offer.jobs[0].job_id]
@@ -290,7 +286,7 @@ class TraceReplay(Simulation):
         elif delay_us is not None:
             self.schedule(now + delay_us, Priority.ANSWER, lambda at_us: self._answer_now(offer, courier, row, at_us))
 
-    def _answer_now(self, offer: offer_pb.Offer, courier: SimulatedCourier, row: int, now: int) -> None:
+    def _answer_now(self, offer: pb.Offer, courier: SimulatedCourier, row: int, now: int) -> None:
         if offer.offer_id not in queries.offers(self.market):
             return
 
@@ -302,15 +298,13 @@ class TraceReplay(Simulation):
             time_s=now / SECOND,
             completed_jobs=courier.completed_jobs,
         )
-        answer = courier_pb.OfferAnswer(
-            offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT if accepted else courier_pb.ANSWER_DECLINE
-        )
-        self.decide(Command(AnswerOfferRequest(courier_id=courier.courier_id, answer=answer)), now)
+        answer = pb.OfferAnswer(offer_id=offer.offer_id, answer=pb.ANSWER_ACCEPT if accepted else pb.ANSWER_DECLINE)
+        self.decide(Command(pb.AnswerOfferRequest(courier_id=courier.courier_id, answer=answer)), now)
 
         if accepted:
             self._drive_on(courier, now)
 
-    def begin_reserved(self, offer: offer_pb.Offer, now: int) -> None:
+    def begin_reserved(self, offer: pb.Offer, now: int) -> None:
         """Send the courier off to a job that they have reserved."""
         self._drive_on(self._couriers[offer.courier_id], now)
 
@@ -494,14 +488,12 @@ class TraceReplay(Simulation):
         else:
             self._idle_time.begin(courier, now)
 
-    def _report(
-        self, courier: SimulatedCourier, stop: StopKey, step: courier_pb.ProgressStep.ValueType, now: int
-    ) -> None:
-        progress = courier_pb.Progress()  # Assigning fields is faster than passing them to the constructor.
+    def _report(self, courier: SimulatedCourier, stop: StopKey, step: pb.ProgressStep.ValueType, now: int) -> None:
+        progress = pb.Progress()  # Assigning fields is faster than passing them to the constructor.
         progress.job_id = stop.job_id
         progress.step = step
         progress.stop = stop.stop_id
-        self.decide(Command(ReportProgressRequest(courier_id=courier.courier_id, progress=progress)), now)
+        self.decide(Command(pb.ReportProgressRequest(courier_id=courier.courier_id, progress=progress)), now)
 
         if self._is_judged and step != ARRIVED:
             assigned_us = timestamp_us(queries.job(self.market, stop.job_id).assign_time)

@@ -10,7 +10,7 @@ from dispatcher.core.formatting import format_moment
 from dispatcher.core.times import to_unix_us
 from dispatcher.measures import report
 from dispatcher.measures.records.window import WHOLE_LOG, Window
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from load_tests.simulation.replay.day import compute_due_us, require_requests
 from load_tests.traces.columns import to_utc_us
 from load_tests.traces.errors import ExperimentError
@@ -28,7 +28,7 @@ class WindowData(TypedDict):
     text: str
 
 
-def get_market_zone(trace: Trace, policy: policy_pb.Policy) -> ZoneInfo:
+def get_market_zone(trace: Trace, policy: pb.Policy) -> ZoneInfo:
     """Return the market's time zone for a replay: the policy's if set, otherwise the trace's, otherwise UTC."""
     return ZoneInfo(policy.time_zone or get_zone_name(trace.metadata) or "UTC")
 
@@ -43,7 +43,7 @@ def find_default_window(trace: Trace) -> Window:
     return Window(int(to_utc_us(trace.requests["request_time"]).min()), int(compute_due_us(trace).max()))
 
 
-def parse_window(text: str | None, trace: Trace, policy: policy_pb.Policy) -> Window | None:
+def parse_window(text: str | None, trace: Trace, policy: pb.Policy) -> Window | None:
     """Parse a user-specified window, or return None if ``text`` is None.
 
     Args:

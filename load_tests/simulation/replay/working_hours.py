@@ -23,7 +23,7 @@ from dispatcher.policy.defaults import get_policy_time_zone
 from dispatcher.pricing import floors
 from dispatcher.pricing.tariffs import to_rates
 from geo.units import Floats
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from load_tests.random_streams import RngStream, draw
 from load_tests.simulation.behaviour.protocol import Choice, Work
 from load_tests.simulation.behaviour.settings import Supply
@@ -91,7 +91,7 @@ class Outlook:
         """Update the order rate with a client's decision."""
         self._requests = MEMORY_DECAY * self._requests + (1, int(is_ordered))
 
-    def add_job(self, row: int, job: job_pb.Job) -> None:
+    def add_job(self, row: int, job: pb.Job) -> None:
         """Update the pay estimates with a completed job."""
         engaged_s = (timestamp_us(job.end_time) - timestamp_us(job.assign_time)) / SECOND
         pay = job.money.pay_minor_units
@@ -209,7 +209,7 @@ class WorkingHours:
             self._replay.schedule(roster.online_us[shift.row], Priority.ONLINE, partial(self._decide, shift))
             self._replay.schedule(roster.offline_us[shift.row], Priority.OFFLINE, partial(self._end, shift))
 
-    def add_job(self, row: int, job: job_pb.Job) -> None:
+    def add_job(self, row: int, job: pb.Job) -> None:
         """Update the outlook and the courier's shift earnings with a completed job."""
         self._outlook.add_job(row, job)
         if job.courier_id in self._working:

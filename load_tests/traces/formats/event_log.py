@@ -13,10 +13,7 @@ import pyarrow as pa
 from dispatcher.core.times import SECOND, duration_us, event_occurred_us, set_time
 from dispatcher.measures.records.jobs import JOB_KINDS
 from dispatcher.pricing.prices import add_waiting
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from load_tests.traces.columns import BATCH_ROWS
 from load_tests.traces.errors import TraceError
 from load_tests.traces.formats.logged import LoggedActions, LoggedCouriers, build_jobs_table
@@ -27,8 +24,8 @@ from services.runtime.progress import ProgressCallback
 
 # The final stop state for each progress step that ends a stop.
 _STOP_STATES = {
-    courier_pb.PROGRESS_STEP_COMPLETED: job_pb.STOP_STATE_SERVED,
-    courier_pb.PROGRESS_STEP_FAILED: job_pb.STOP_STATE_FAILED,
+    pb.PROGRESS_STEP_COMPLETED: pb.STOP_STATE_SERVED,
+    pb.PROGRESS_STEP_FAILED: pb.STOP_STATE_FAILED,
 }
 
 
@@ -80,8 +77,8 @@ class _LogReader:
     path: Path
     report: ProgressCallback
     tally: Tally = field(default_factory=Tally)
-    live: dict[str, job_pb.Job] = field(default_factory=dict)
-    ready: dict[str, job_pb.Job] = field(default_factory=dict)
+    live: dict[str, pb.Job] = field(default_factory=dict)
+    ready: dict[str, pb.Job] = field(default_factory=dict)
     quoted: set[str] = field(default_factory=set)
     couriers: LoggedCouriers = field(default_factory=LoggedCouriers)
     actions: LoggedActions = field(default_factory=LoggedActions)
@@ -92,7 +89,7 @@ class _LogReader:
         """Read the metadata from the log's first events."""
         market_id = ""
         is_simulated = False
-        policy = policy_pb.Policy()
+        policy = pb.Policy()
         for event in self._read_events():
             if event.HasField("market_opened"):
                 market_id = event.market_opened.market_id
@@ -175,7 +172,7 @@ class _LogReader:
         if self.ready:
             yield self._flush_batch()
 
-    def _read_events(self) -> Iterator[events_pb.Event]:
+    def _read_events(self) -> Iterator[pb.Event]:
         # Imported here because it loads the whole market, which other formats do not need.
         from dispatcher.log.files import LogFileError, read_log
 
@@ -184,17 +181,17 @@ class _LogReader:
         except LogFileError as error:
             raise TraceError(str(error)) from error
 
-    def _on_courier_online(self, body: events_pb.CourierOnline) -> None:
+    def _on_courier_online(self, body: pb.CourierOnline) -> None:
         self.couriers.come_online(body, self.now_us)
         self.actions.topics.couriers.add(body.courier_id)
 
     # --- jobs
 
-    def _on_job_quoted(self, body: events_pb.JobQuoted) -> None:
+    def _on_job_quoted(self, body: pb.JobQuoted) -> None:
         self.quoted.add(body.job.job_id)
         self.actions.quote(body.job, self.now_us)
 
-    def _on_job_placed(self, body: events_pb.JobPlaced) -> None:
+    def _on_job_placed(self, body: pb.JobPlaced) -> None:
         if body.job.kind not in JOB_KINDS or not body.job.stops:
             raise ValueError(f"job {body.job.job_id!r} has an unknown kind or no stops")
 
@@ -202,7 +199,7 @@ class _LogReader:
         self.live[body.job.job_id] = body.job
         self.tally.rows += 1
 
-    def _on_job_queued(self, body: events_pb.JobQueued) -> None:
+    def _on_job_queued(self, body: pb.JobQueued) -> None:
         """Reopen an expired job that has been requeued. If its row was already written, the job gets a second row."""
         if not body.HasField("job"):
             return
@@ -211,44 +208,44 @@ class _LogReader:
             self.tally.rows += 1
         self.live[body.job_id] = body.job
 
-    def _on_job_released(self, body: events_pb.JobReleased) -> None:
+    def _on_job_released(self, body: pb.JobReleased) -> None:
         job = self.live[body.job_id]
         job.courier_id = ""
         job.ClearField("assign_time")
         job.stops[0].ClearField("arrive_time")
         self.couriers.free(body.courier_id, self.now_us)
 
-    def _on_job_handed_over(self, body: events_pb.JobHandedOver) -> None:
+    def _on_job_handed_over(self, body: pb.JobHandedOver) -> None:
         self.live[body.job_id] = body.job
         self.couriers.free(body.courier_id, self.now_us)
 
-    def _on_courier_arrived(self, body: events_pb.CourierArrived) -> None:
+    def _on_courier_arrived(self, body: pb.CourierArrived) -> None:
         set_time(self.live[body.job_id].stops[0].arrive_time, self.now_us)
 
-    def _on_job_picked_up(self, body: events_pb.JobPickedUp) -> None:
+    def _on_job_picked_up(self, body: pb.JobPickedUp) -> None:
         job = self.live[body.job_id]
         set_time(job.stops[0].end_time, self.now_us)
         add_waiting(job, body)
 
-    def _on_stop_changed(self, body: events_pb.StopChanged) -> None:
+    def _on_stop_changed(self, body: pb.StopChanged) -> None:
         stops = self.live[body.job.job_id].stops
         del stops[:]
         stops.extend(body.job.stops)
 
-    def _on_stop_reported(self, body: events_pb.StopReported) -> None:
+    def _on_stop_reported(self, body: pb.StopReported) -> None:
         add_waiting(self.live[body.job_id], body)
         if body.step in _STOP_STATES:
             stop = next(stop for stop in self.live[body.job_id].stops if stop.stop_id == body.stop)
             stop.state = _STOP_STATES[body.step]
             set_time(stop.end_time, self.now_us)
 
-    def _on_job_completed(self, body: events_pb.JobCompleted) -> None:
+    def _on_job_completed(self, body: pb.JobCompleted) -> None:
         add_waiting(self.live[body.job_id], body)
         self.live[body.job_id].pay.total.minor_units += body.top_up.minor_units
         self.couriers.free(body.courier_id, self.now_us)
         self._end_job(body.job_id, "completed")
 
-    def _on_job_cancelled(self, body: events_pb.JobCancelled) -> None:
+    def _on_job_cancelled(self, body: pb.JobCancelled) -> None:
         if body.courier_id:
             self.couriers.free(body.courier_id, self.now_us)
         self._end_job(body.job_id, "cancelled")
@@ -261,14 +258,14 @@ class _LogReader:
             set_time(job.end_time, self.now_us)
             self.ready[job_id] = job
 
-    def _on_tip_added(self, body: events_pb.TipAdded) -> None:
+    def _on_tip_added(self, body: pb.TipAdded) -> None:
         """Add a tip. Tips for jobs in earlier batches are lost."""
         job = self.ready.get(body.job.job_id) or self.live.get(body.job.job_id)
         if job is not None:
             job.money.CopyFrom(body.job.money)
 
-    def _on_offer_answered(self, body: events_pb.OfferAnswered) -> None:
-        accepted = body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED
+    def _on_offer_answered(self, body: pb.OfferAnswered) -> None:
+        accepted = body.outcome == pb.OFFER_OUTCOME_ACCEPTED
         jobs = [self.live[job_id] for job_id in body.job_ids] if accepted else []
         offer = self.couriers.answer_offer(body, self.now_us)
 

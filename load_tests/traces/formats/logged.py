@@ -12,12 +12,7 @@ from dispatcher.core.messages import name_or_number, value_names
 from dispatcher.core.times import SECOND, duration_us, timestamp_us
 from dispatcher.measures.records.jobs import JOB_KINDS, OUTCOMES
 from geo.units import from_e7
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from load_tests.traces.actions import (
     Action,
     Contest,
@@ -37,7 +32,7 @@ from matching.loads import PASSENGER_FIELDS
 GOODS_NAMES = {goods: name for name, goods in GOODS.items()}
 
 
-def build_jobs_table(jobs: Sequence[job_pb.Job]) -> pa.Table:
+def build_jobs_table(jobs: Sequence[pb.Job]) -> pa.Table:
     """Build a requests table with one row per job. Each job's ``end_reason`` must be set to its final state."""
     is_completed = [job.end_reason == "completed" for job in jobs]
     pickups = [job.stops[0] for job in jobs]
@@ -76,7 +71,7 @@ def build_jobs_table(jobs: Sequence[job_pb.Job]) -> pa.Table:
     return build_table(REQUESTS, columns)
 
 
-def _get_demand_columns(job: job_pb.Job) -> dict[str, Any]:
+def _get_demand_columns(job: pb.Job) -> dict[str, Any]:
     """Return the columns that quotes and requests share.
 
     Raises LookupError if the job has no stops or an unknown kind.
@@ -93,9 +88,9 @@ def _get_demand_columns(job: job_pb.Job) -> dict[str, Any]:
     }
 
 
-def _get_ordered_dropoff(job: job_pb.Job) -> job_pb.JobStop:
+def _get_ordered_dropoff(job: pb.Job) -> pb.JobStop:
     """Return the drop-off from the original order, rather than a second attempt or a return."""
-    return next((stop for stop in job.stops if stop.purpose == job_pb.STOP_PURPOSE_DROPOFF), job.stops[-1])
+    return next((stop for stop in job.stops if stop.purpose == pb.STOP_PURPOSE_DROPOFF), job.stops[-1])
 
 
 def _get_times_us(records: Sequence[Any], name: str) -> list[int | None]:
@@ -127,10 +122,10 @@ class Topics:
         """Return a person's role: courier or client."""
         return "courier" if person_id in self.couriers else "client"
 
-    def identify(self, review: transparency_pb.Review) -> dict[str, Any]:
+    def identify(self, review: pb.Review) -> dict[str, Any]:
         """Return the ``Opinion`` fields that identify a newly opened review."""
         about = review.job_id or review.subject_id
-        if review.kind == transparency_pb.REVIEW_KIND_STANDING and not review.decided_by_ids:
+        if review.kind == pb.REVIEW_KIND_STANDING and not review.decided_by_ids:
             # A rule opened this review after a rating. Identify it by the rated job, since that job may have a
             # different courier in a replay.
             about = self.last_rated.get(review.subject_id, about)
@@ -138,8 +133,8 @@ class Topics:
         return {
             "about": about,
             "role": self.get_role(review.subject_id),
-            "kind": name_or_number(transparency_pb.DecisionKind, review.decision_kind),
-            "review_kind": name_or_number(transparency_pb.ReviewKind, review.kind),
+            "kind": name_or_number(pb.DecisionKind, review.decision_kind),
+            "review_kind": name_or_number(pb.ReviewKind, review.kind),
         }
 
 
@@ -155,19 +150,19 @@ class LoggedActions:
     # The fields shared by all opinions on a review, keyed by review ID.
     _reviews: dict[str, dict[str, Any]] = field(default_factory=dict)
 
-    def quote(self, job: job_pb.Job, now_us: int) -> None:
+    def quote(self, job: pb.Job, now_us: int) -> None:
         """Add a quote."""
         self._actions.append(Quote(time=now_us, about=job.job_id, person_id=job.client_id, **_get_demand_columns(job)))
 
-    def rate(self, body: events_pb.RatingHidden | events_pb.JobRated, now_us: int) -> None:
+    def rate(self, body: pb.RatingHidden | pb.JobRated, now_us: int) -> None:
         """Add a rating when it is first given, and ignore its later release."""
         rating = body.rating
-        if isinstance(body, events_pb.JobRated):
+        if isinstance(body, pb.JobRated):
             self.topics.last_rated[rating.rated_id] = rating.job_id
         if rating.HasField("release_time"):
             return
 
-        role: Role = "client" if rating.rater == job_pb.ACTOR_CLIENT else "courier"
+        role: Role = "client" if rating.rater == pb.ACTOR_CLIENT else "courier"
         self._actions.append(
             Rating(
                 time=now_us,
@@ -179,23 +174,23 @@ class LoggedActions:
             )
         )
 
-    def open_review(self, review: transparency_pb.Review, now_us: int) -> None:
+    def open_review(self, review: pb.Review, now_us: int) -> None:
         """Add a contest or an operator's review request. Rules open all other reviews, and do so in a replay too."""
         topic = self.topics.identify(review)
         self._reviews[review.review_id] = topic | {"opinions_needed": review.opinions_needed}
 
-        if review.kind == transparency_pb.REVIEW_KIND_CONTEST:
+        if review.kind == pb.REVIEW_KIND_CONTEST:
             self._actions.append(Contest(time=now_us, person_id=review.subject_id, **topic))
-        elif review.kind == transparency_pb.REVIEW_KIND_STANDING and review.decided_by_ids:
+        elif review.kind == pb.REVIEW_KIND_STANDING and review.decided_by_ids:
             operator_id = review.decided_by_ids[0]
             self._actions.append(ReviewRequest(time=now_us, about=review.subject_id, person_id=operator_id))
 
-    def give_opinion(self, body: events_pb.ReviewOpinionGiven, now_us: int) -> None:
+    def give_opinion(self, body: pb.ReviewOpinionGiven, now_us: int) -> None:
         """Add a reviewer's opinion."""
         opinion = body.opinion
         fields = self._reviews[body.review_id] | {
-            "outcome": name_or_number(transparency_pb.ReviewOutcome, opinion.outcome),
-            "level": name_or_number(policy_pb.StandingLevel, opinion.level),
+            "outcome": name_or_number(pb.ReviewOutcome, opinion.outcome),
+            "level": name_or_number(pb.StandingLevel, opinion.level),
         }
 
         self._actions.append(
@@ -217,7 +212,7 @@ class LoggedActions:
 
 # --- Couriers
 
-VEHICLE_NAMES = {value: name for value, name in value_names(types_pb.VehicleType).items() if value}
+VEHICLE_NAMES = {value: name for value, name in value_names(pb.VehicleType).items() if value}
 
 
 @dataclass(frozen=True, slots=True)
@@ -236,7 +231,7 @@ class LoggedCouriers:
     # When each courier last became free, keyed by courier ID.
     _free_us: dict[str, int] = field(default_factory=dict)
     # Each open offer and how many seconds its courier had waited for it, keyed by offer ID.
-    _open_offers: dict[str, tuple[offer_pb.Offer, float]] = field(default_factory=dict)
+    _open_offers: dict[str, tuple[pb.Offer, float]] = field(default_factory=dict)
     _shifts: list[tuple[Any, ...]] = field(default_factory=list)
     _offers: list[tuple[Any, ...]] = field(default_factory=list)
 
@@ -252,7 +247,7 @@ class LoggedCouriers:
         """Record that a courier has become free."""
         self._free_us[courier_id] = now_us
 
-    def come_online(self, body: events_pb.CourierOnline, now_us: int) -> None:
+    def come_online(self, body: pb.CourierOnline, now_us: int) -> None:
         """Start a shift."""
         self._free_us[body.courier_id] = now_us
         vehicle = VEHICLE_NAMES.get(body.profile.vehicle_type, "car")
@@ -272,12 +267,12 @@ class LoggedCouriers:
         for courier_id in list(self._online):
             self.go_offline(courier_id, now_us)
 
-    def make_offer(self, offer: offer_pb.Offer, now_us: int) -> None:
+    def make_offer(self, offer: pb.Offer, now_us: int) -> None:
         """Record a new offer."""
         waited_s = (now_us - self._free_us.get(offer.courier_id, now_us)) / SECOND
         self._open_offers[offer.offer_id] = offer, waited_s
 
-    def answer_offer(self, body: events_pb.OfferAnswered, now_us: int) -> offer_pb.Offer:
+    def answer_offer(self, body: pb.OfferAnswered, now_us: int) -> pb.Offer:
         """Record the outcome of an offer, and return the offer."""
         offer, waited_s = self._open_offers.pop(body.offer_id)
         outcome = OUTCOMES[body.outcome]

@@ -10,10 +10,7 @@ from dispatcher.core.formatting import format_choice
 from dispatcher.core.roles import Role
 from dispatcher.measures.registry import CATALOGUE
 from dispatcher.measures.units import COMMON_PARTS
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.metrics.boards import BOARDS
 from services.metrics.boards.parts import LABEL_WORDS, Span
 
@@ -21,12 +18,12 @@ from services.metrics.boards.parts import LABEL_WORDS, Span
 ExtractedMessage = tuple[int, str, tuple[str, ...], list[str]]
 
 _ENUMS = (
-    types_pb.PriceLineKind,
-    offer_pb.EligibilityFilter,
-    courier_pb.OfferOutcome,
-    transparency_pb.DecisionKind,
-    transparency_pb.Decider,
-    transparency_pb.ReviewOutcome,
+    pb.PriceLineKind,
+    pb.EligibilityFilter,
+    pb.OfferOutcome,
+    pb.DecisionKind,
+    pb.Decider,
+    pb.ReviewOutcome,
 )
 # The dot-separated components of decision input names, and the inputs' units.
 _INPUTS = (

@@ -19,8 +19,7 @@ from dispatcher.languages import N_
 from dispatcher.policy.document import diff_policies, list_parameters, summarize_meaning
 from dispatcher.pricing.floors import get_rates_on
 from dispatcher.pricing.terms import get_policy_weights
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from matching.terms import COST_TERMS, Weights
 from office.reports.evidence import Evidence
 from office.reports.figures import Notice, Term, to_local_time
@@ -78,39 +77,37 @@ _NOT_SHOWN = N_("Your GPS data does not confirm the trip, the drive to the picku
 _NO_SUPPORT = N_("Your GPS data does not confirm the jobs that an expense or guaranteed pay is based on.")
 _HOLDS = require_exhaustive(
     {
-        transparency_pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS: _NOT_SHOWN,
-        transparency_pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS: _NOT_SHOWN,
-        transparency_pb.PLAUSIBILITY_CHECK_FOLLOW_UP: _NOT_SHOWN,
-        transparency_pb.PLAUSIBILITY_CHECK_ODOMETER: N_(
+        pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS: _NOT_SHOWN,
+        pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS: _NOT_SHOWN,
+        pb.PLAUSIBILITY_CHECK_FOLLOW_UP: _NOT_SHOWN,
+        pb.PLAUSIBILITY_CHECK_ODOMETER: N_(
             "Your pay is higher than what the client was charged, and the difference is more than the tariff "
             "allows for the distance and time in your GPS data."
         ),
-        transparency_pb.PLAUSIBILITY_CHECK_WAITING: N_(
-            "You were not at the stop during the waiting time you reported."
-        ),
-        transparency_pb.PLAUSIBILITY_CHECK_DURATION: N_("A job took far longer than expected."),
-        transparency_pb.PLAUSIBILITY_CHECK_METER: N_(
+        pb.PLAUSIBILITY_CHECK_WAITING: N_("You were not at the stop during the waiting time you reported."),
+        pb.PLAUSIBILITY_CHECK_DURATION: N_("A job took far longer than expected."),
+        pb.PLAUSIBILITY_CHECK_METER: N_(
             "The meter fare is more than a fifth above the estimate and was not paid in the vehicle."
         ),
-        transparency_pb.PLAUSIBILITY_CHECK_ENGAGED_TIME: _NO_SUPPORT,
-        transparency_pb.PLAUSIBILITY_CHECK_LATE_EXPENSE: _NO_SUPPORT,
-        transparency_pb.PLAUSIBILITY_CHECK_ONLINE_TIME: N_(
+        pb.PLAUSIBILITY_CHECK_ENGAGED_TIME: _NO_SUPPORT,
+        pb.PLAUSIBILITY_CHECK_LATE_EXPENSE: _NO_SUPPORT,
+        pb.PLAUSIBILITY_CHECK_ONLINE_TIME: N_(
             "Your guaranteed pay includes time when you were outside the service area, had no room for a job, or "
             "could not be reached."
         ),
     },
-    get_enum_numbers(transparency_pb.PlausibilityCheck),
+    get_enum_numbers(pb.PlausibilityCheck),
     "the grounds for holding pay in the notice",
     # Failing one of these checks does not put pay on hold.
     without={
-        transparency_pb.PLAUSIBILITY_CHECK_STOP_DISTANCE,
-        transparency_pb.PLAUSIBILITY_CHECK_SPEED,
-        transparency_pb.PLAUSIBILITY_CHECK_INTERRUPTED_JOB,
-        transparency_pb.PLAUSIBILITY_CHECK_RETURN_PLACE,
-        transparency_pb.PLAUSIBILITY_CHECK_RIDER_ON_BOARD,
-        transparency_pb.PLAUSIBILITY_CHECK_TRIP_LENGTH,
-        transparency_pb.PLAUSIBILITY_CHECK_ORDERED_TIME,
-        transparency_pb.PLAUSIBILITY_CHECK_LATE_REPORT,
+        pb.PLAUSIBILITY_CHECK_STOP_DISTANCE,
+        pb.PLAUSIBILITY_CHECK_SPEED,
+        pb.PLAUSIBILITY_CHECK_INTERRUPTED_JOB,
+        pb.PLAUSIBILITY_CHECK_RETURN_PLACE,
+        pb.PLAUSIBILITY_CHECK_RIDER_ON_BOARD,
+        pb.PLAUSIBILITY_CHECK_TRIP_LENGTH,
+        pb.PLAUSIBILITY_CHECK_ORDERED_TIME,
+        pb.PLAUSIBILITY_CHECK_LATE_REPORT,
     },
 )
 
@@ -204,7 +201,7 @@ def _describe_monitoring(words: Words) -> Iterator[Block]:
     )
 
 
-def _describe_parameters(figures: Notice, policy: policy_pb.Policy, day: str, words: Words) -> Iterator[Block]:
+def _describe_parameters(figures: Notice, policy: pb.Policy, day: str, words: Words) -> Iterator[Block]:
     if figures.terms:
         yield words.text(_MEASURED, compared=words.number(figures.compared))
         head = (N_("Parameter"), N_("How it counts"), N_("Measured importance"), N_("Decisive in"))
@@ -237,7 +234,7 @@ def _describe_pay(figures: Notice, evidence: Evidence, words: Words) -> Iterator
     yield from words.pay_chart(figures.pay)
 
 
-def _find_past_rates(policy: policy_pb.Policy, evidence: Evidence) -> tuple[str, ...]:
+def _find_past_rates(policy: pb.Policy, evidence: Evidence) -> tuple[str, ...]:
     """Return the paths of pay floor rates that are older than every rate in force at the end of the period."""
     paths: list[str] = []
     for index, floor in enumerate(policy.floors):
@@ -257,7 +254,7 @@ def _list_all_parameters(evidence: Evidence, words: Words) -> Block:
     return TableBlock("", [words.gettext(name) for name in head], rows, words=(0, 1, 2))
 
 
-def _describe_grounds(policy: policy_pb.Policy, words: Words) -> Iterator[Block]:
+def _describe_grounds(policy: pb.Policy, words: Words) -> Iterator[Block]:
     yield words.text(
         N_(
             "The system never restricts or closes an account. Only a person can do so, and they must give their "
@@ -275,7 +272,7 @@ def _describe_grounds(policy: policy_pb.Policy, words: Words) -> Iterator[Block]
     yield Bullets([words.gettext(ground) for ground in distinct_grounds])
 
 
-def _describe_contact(policy: policy_pb.Policy, words: Words) -> Block:
+def _describe_contact(policy: pb.Policy, words: Words) -> Block:
     if policy.notice.contact.strip():
         return words.text(N_("To have any decision explained, contact: {contact}"), contact=policy.notice.contact)
     return words.blank(

@@ -6,10 +6,10 @@ from dispatcher.core.times import HOUR_US, SECOND, duration_us
 from dispatcher.languages import N_
 from dispatcher.policy.defaults import REPLY_WITHIN_S
 from dispatcher.pricing import floors
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
 
-def find_shortfalls(policy: policy_pb.Policy, day: str) -> list[str]:
+def find_shortfalls(policy: pb.Policy, day: str) -> list[str]:
     """Return an untranslated warning for each shortfall on ``day`` (ISO 8601), including which parameter to fix."""
     doubtful_rates = floors.find_doubtful_rates(policy.floors, day)
     is_wage_below_floor = any(

@@ -10,10 +10,7 @@ from dispatcher.core.messages import value_names
 from dispatcher.explain import wording as market_wording
 from dispatcher.languages import N_, Catalogue
 from dispatcher.measures.catalogue.automation.decisions import KINDS
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from office.reports.figures import GOOD_STARS, REGULAR_WEEKS, UNPAID_CAUSES, WEEKLY_HOURS
 from office.reports.layout.parts import Bar, Bars, Blank, Block, Text
 from office.reports.layout.wording import Wording
@@ -83,7 +80,7 @@ PAY_LINES = require_exhaustive(
         "agreed": N_("prices agreed with clients"),
         "plugin": N_("the operator's own pricing"),
     },
-    _get_enum_names(types_pb.PriceLineKind),
+    _get_enum_names(pb.PriceLineKind),
     "words for pay lines in reports",
     without={"tax", "expense", "refund", "settlement", "write_off", "netting", "cash_fare", "cash_on_delivery"},
 )
@@ -106,7 +103,7 @@ FILTERS = require_exhaustive(
         "reserved": N_("would be late for a reserved job"),
         "position": N_("location out of date"),
     },
-    _get_enum_names(offer_pb.EligibilityFilter),
+    _get_enum_names(pb.EligibilityFilter),
     "words for eligibility filters in reports",
 )
 DECISIONS = require_exhaustive(
@@ -133,7 +130,7 @@ STANDINGS = require_exhaustive(
         "ended": N_("ended"),
         "good": N_("back in good standing"),
     },
-    _get_enum_names(policy_pb.StandingLevel),
+    _get_enum_names(pb.StandingLevel),
     "words for standings in reports",
 )
 OFFER_OUTCOMES = require_exhaustive(
@@ -144,7 +141,7 @@ OFFER_OUTCOMES = require_exhaustive(
         "withdrawn": N_("withdrawn"),
         "taken": N_("taken by another courier"),
     },
-    _get_enum_names(courier_pb.OfferOutcome),
+    _get_enum_names(pb.OfferOutcome),
     "words for the outcomes of offers in reports",
 )
 UNPAID = require_exhaustive(

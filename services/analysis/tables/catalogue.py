@@ -4,24 +4,20 @@ from __future__ import annotations
 
 from functools import partial
 
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from services.analysis.tables.columns import MARKET_ID, Column, Table, Type, field_column
 
 # --- Demand and matching
 
-_job = partial(field_column, job_pb.Job)
-_event = partial(field_column, events_pb.Event)
+_job = partial(field_column, pb.Job)
+_event = partial(field_column, pb.Event)
 DIGITS_TEXT = "Digits after the decimal point of the currency: 2 for USD, 0 for JPY."
 
 JOBS = Table(
     "jobs",
     "One ride or delivery, as it is now, including quotes that nobody accepted.",
     "place_time",
-    job_pb.Job,
+    pb.Job,
     (
         MARKET_ID,
         _job("job_id", "job_id", "The job."),
@@ -75,7 +71,7 @@ STOPS = Table(
     "stops",
     "One stop of a job, unless a change has removed it.",
     "place_time",
-    job_pb.Job,
+    pb.Job,
     (
         MARKET_ID,
         _job("job_id", "job_id", "The job."),
@@ -98,7 +94,7 @@ OFFERS = Table(
     "offers",
     "One job in an offer to a courier. An offer of two jobs has two rows with the same offer_id.",
     "make_time",
-    events_pb.Event,
+    pb.Event,
     (
         MARKET_ID,
         _event("offer_id", f"{_OFFER}.offer_id", "The offer."),
@@ -128,7 +124,7 @@ ANSWERS = Table(
     "answers",
     "The answer to an offer.",
     "answer_time",
-    events_pb.Event,
+    pb.Event,
     (
         MARKET_ID,
         _event("offer_id", "offer_answered.offer_id", "The offer."),
@@ -142,7 +138,7 @@ ROUNDS = Table(
     "rounds",
     "One matching round.",
     "time",
-    events_pb.Event,
+    pb.Event,
     (
         MARKET_ID,
         _event("sequence", "sequence", "Number of the round's event."),
@@ -162,7 +158,7 @@ SURGE_TICKS = Table(
     "surge_ticks",
     "Demand, supply and surge of one H3 cell and kind of job at one moment. There is no row without any of them.",
     "time",
-    events_pb.Event,
+    pb.Event,
     (
         MARKET_ID,
         _event("sequence", "sequence", "Number of the event."),
@@ -191,7 +187,7 @@ PAY_LINES = Table(
     "pay_lines",
     "One amount that a courier or a reviewer got. The lines of a person sum to their pay.",
     "time",
-    events_pb.Event,
+    pb.Event,
     (
         MARKET_ID,
         _SEQUENCE,
@@ -208,7 +204,7 @@ LEDGER_ENTRIES = Table(
     "ledger_entries",
     "One side of a money movement. The entries of one event sum to zero.",
     "time",
-    events_pb.Event,
+    pb.Event,
     (
         MARKET_ID,
         _SEQUENCE,
@@ -226,8 +222,8 @@ LEDGER_ENTRIES = Table(
 
 # --- Working time, ratings and decisions
 
-_rating = partial(field_column, rating_pb.Rating)
-_review = partial(field_column, transparency_pb.Review)
+_rating = partial(field_column, pb.Rating)
+_review = partial(field_column, pb.Review)
 # Shift phases, numbered from 1. Phase 0 means offline.
 PHASES_OF_SHIFT = ("waiting_for_jobs", "en_route_to_pickup", "waiting_at_pickup", "on_job")
 _COURIER = Column("courier_id", Type.TEXT, "The courier.", person=True)
@@ -236,7 +232,7 @@ SHIFTS = Table(
     "shifts",
     "The time of a courier from going online to going offline.",
     "start_time",
-    courier_pb.Courier,
+    pb.Courier,
     (
         MARKET_ID,
         _COURIER,
@@ -254,7 +250,7 @@ PHASES = Table(
     "phases",
     "A period of a shift in which the courier did one thing.",
     "start_time",
-    courier_pb.Courier,
+    pb.Courier,
     (
         MARKET_ID,
         _COURIER,
@@ -270,7 +266,7 @@ RATINGS = Table(
     "ratings",
     "One rating, as it counts now.",
     "rate_time",
-    rating_pb.Rating,
+    pb.Rating,
     (
         MARKET_ID,
         _rating("job_id", "job_id", "The rated job."),
@@ -291,7 +287,7 @@ DECISIONS = Table(
     "decisions",
     "One decision about one person. A decision about several people has a row for each of them.",
     "time",
-    events_pb.Event,
+    pb.Event,
     (
         MARKET_ID,
         _event("sequence", "sequence", "Number of the event that explains the decision."),
@@ -309,7 +305,7 @@ REVIEWS = Table(
     "reviews",
     "One question to human reviewers, with the outcome.",
     "open_time",
-    transparency_pb.Review,
+    pb.Review,
     (
         MARKET_ID,
         _review("review_id", "review_id", "The review."),
@@ -332,7 +328,7 @@ INTERVENTIONS = Table(
     "interventions",
     "One intervention of an operator, such as a cancellation, a refund or a pause of a zone.",
     "time",
-    events_pb.Event,
+    pb.Event,
     (
         MARKET_ID,
         _event("sequence", "sequence", "Number of the event."),

@@ -19,8 +19,7 @@ from dispatcher.core.money import get_currency_digits
 from dispatcher.core.times import EARLIEST_US, LATEST_US, MAX_DURATION_US, SECOND
 from dispatcher.ledger.accounts import TRANSFERS
 from dispatcher.ledger.journal import WORKERS
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.analysis.tables.catalogue import ANSWERS, INTERVENTIONS, JOBS, OFFERS, RATINGS, REVIEWS, ROUNDS
 from services.analysis.tables.columns import Column, Table, get_enum_words
 
@@ -154,7 +153,7 @@ Tables = dict[str, Arrays]
 
 _JOBS = Decoder(JOBS.record, get_paths(JOBS.columns))
 _STOPS = Decoder(
-    job_pb.Job,
+    pb.Job,
     {
         "stop": "stops.purpose",
         "stop_id": "stops.stop_id",
@@ -172,13 +171,13 @@ _STOPS = Decoder(
 _OFFERS = Decoder(OFFERS.record, get_paths(OFFERS.columns), each="offer_made.offer.jobs")
 _ANSWERS = Decoder(ANSWERS.record, get_paths(ANSWERS.columns))
 _LEGS = Decoder(
-    types_pb.Postings,
+    pb.Postings,
     {name: f"legs.{name}" for name in ("account", "holder_id", "line", "minor_units", "rule")}
     | {"currency_code": "currency_code"},
     each="legs",
 )
-_WORKER_ACCOUNTS = [get_enum_words(types_pb.Account.DESCRIPTOR)[account] for account in WORKERS]
-_TRANSFER_LINES = [get_enum_words(types_pb.PriceLineKind.DESCRIPTOR)[line] for line in TRANSFERS]
+_WORKER_ACCOUNTS = [get_enum_words(pb.Account.DESCRIPTOR)[account] for account in WORKERS]
+_TRANSFER_LINES = [get_enum_words(pb.PriceLineKind.DESCRIPTOR)[line] for line in TRANSFERS]
 
 
 class EventPostings(NamedTuple):

@@ -18,7 +18,7 @@ import pyarrow.csv as pa_csv
 import pyarrow.parquet as pq
 
 from dispatcher.core.errors import DispatchError
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.analysis.tables.catalogue import CATALOGUE
 from services.analysis.tables.columns import Table, Type
 from services.analysis.tables.decoding import Arrays, map_values
@@ -249,7 +249,7 @@ class Choice:
     since_us: int | None = None
     until_us: int | None = None
 
-    def to_output(self, folder: Path, market_id: str, opened: events_pb.MarketOpened) -> Output:
+    def to_output(self, folder: Path, market_id: str, opened: pb.MarketOpened) -> Output:
         """Build the output settings for a market. ``opened`` is the body of its first event."""
         secret = None
         if not self.real_ids:

@@ -15,8 +15,7 @@ from dispatcher.core.events import Use, get_bodies_for, get_changed_past_job, ge
 from dispatcher.core.times import STEPS, occurred_us
 from dispatcher.log.files import read_log, replay_error
 from dispatcher.market import Market, queries
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from services.analysis.tables.files import Choice, Output, Report, TableFiles, output_folder
 from services.analysis.tables.rows import EVENT_TABLES, RECORD_TABLES, EventRows, RecordRows
 from services.runtime.process import rare_collections
@@ -38,9 +37,9 @@ class TableReplay:
         self._rows = RecordRows(self._files)
         self._market = Market.new()
         # Job records by ID. Finished jobs are serialised to save memory.
-        self._jobs: dict[str, job_pb.Job | bytes] = {}
+        self._jobs: dict[str, pb.Job | bytes] = {}
 
-    def add(self, event: events_pb.Event) -> None:
+    def add(self, event: pb.Event) -> None:
         """Apply an event, raising DamagedLog if it is corrupt."""
         market = self._market
         kind = event.WhichOneof("body") or ""
@@ -72,7 +71,7 @@ class TableReplay:
             self._rows.finish()
         return self._files.counts()
 
-    def _find_jobs(self, event: events_pb.Event) -> list[job_pb.Job]:
+    def _find_jobs(self, event: pb.Event) -> list[pb.Job]:
         market_jobs = queries.jobs(self._market)
         jobs = [market_jobs[job_id] for job_id in get_event_job_ids(event) if job_id in market_jobs]
         if jobs:
@@ -96,7 +95,7 @@ def add(events: Sequence[bytes]) -> None:
     """Apply the next batch of serialised events."""
     with rare_collections():
         for event in events:
-            _replay.add(events_pb.Event.FromString(event))
+            _replay.add(pb.Event.FromString(event))
 
 
 def finish() -> dict[str, int]:
@@ -132,7 +131,7 @@ def write_log_file(source: Path, out: Path, choice: Choice, report: Report) -> d
         return _write(chain((first,), events), output, report)
 
 
-def _write(events: Iterator[events_pb.Event], output: Output, report: Report) -> dict[str, int]:
+def _write(events: Iterator[pb.Event], output: Output, report: Report) -> dict[str, int]:
     with (
         rare_collections(),
         ProcessPool(1, begin, (output,)) as pool,

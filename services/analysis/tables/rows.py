@@ -15,9 +15,7 @@ from dispatcher.core.times import SECOND, event_occurred_us, timestamp_us
 from dispatcher.explain.index import find_decisions
 from dispatcher.languages.reasons import copy_with_sentences
 from dispatcher.pricing.surge import KINDS, NO_SURGE_PERCENT
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.analysis.tables import decoding
 from services.analysis.tables.catalogue import (
     DECISIONS,
@@ -42,9 +40,9 @@ from services.analysis.tables.files import TableFiles
 # --- Rows derived from events
 
 EVENT_TABLES = (OFFERS, ROUNDS, SURGE_TICKS, PAY_LINES, LEDGER_ENTRIES, RATINGS, DECISIONS, REVIEWS, INTERVENTIONS)
-_SURGE_KINDS: list[str | None] = [value_name(types_pb.JobKind, kind) for kind in KINDS]
+_SURGE_KINDS: list[str | None] = [value_name(pb.JobKind, kind) for kind in KINDS]
 _WITH_DECISIONS = get_bodies_for(Use.DECISIONS)
-_DECISIONS = get_enum_words(transparency_pb.DecisionKind.DESCRIPTOR)
+_DECISIONS = get_enum_words(pb.DecisionKind.DESCRIPTOR)
 
 
 class EventRows:
@@ -65,7 +63,7 @@ class EventRows:
         self._last_ratings: dict[tuple[str, int], bytes] = {}
         self._last_reviews: dict[str, bytes] = {}
 
-    def add(self, event: events_pb.Event) -> None:
+    def add(self, event: pb.Event) -> None:
         """Add the rows for an event."""
         kind = event.WhichOneof("body") or ""
         body = getattr(event, kind)
@@ -84,12 +82,10 @@ class EventRows:
         self._ratings.extend(self._last_ratings.values())
         self._reviews.extend(self._last_reviews.values())
 
-    def _add_money(self, event: events_pb.Event, kind: str, body: Any) -> None:
+    def _add_money(self, event: pb.Event, kind: str, body: Any) -> None:
         postings = copy_with_sentences(body.postings)
         if postings.transfers:  # the ledger table lists transfers after the legs
-            postings = types_pb.Postings(
-                currency_code=postings.currency_code, legs=[*postings.legs, *postings.transfers]
-            )
+            postings = pb.Postings(currency_code=postings.currency_code, legs=[*postings.legs, *postings.transfers])
 
         if postings.legs:
             at_us = event_occurred_us(event, kind)
@@ -105,7 +101,7 @@ class EventRows:
                 )
             )
 
-    def _add_decisions(self, event: events_pb.Event) -> None:
+    def _add_decisions(self, event: pb.Event) -> None:
         sequence = event.sequence
         at_us = timestamp_us(event.time)
 
@@ -116,18 +112,18 @@ class EventRows:
         }
         self._decisions.extend(rows.values())
 
-    def _add_offer(self, event: events_pb.Event, body: events_pb.OfferMade) -> None:
+    def _add_offer(self, event: pb.Event, body: pb.OfferMade) -> None:
         self._open_offers[body.offer.offer_id] = event.SerializeToString()
 
-    def _add_answer(self, event: events_pb.Event, body: events_pb.OfferAnswered) -> None:
+    def _add_answer(self, event: pb.Event, body: pb.OfferAnswered) -> None:
         offer = self._open_offers.pop(body.offer_id, None)
         if offer is not None:
             self._offers.add((offer, event.SerializeToString()))
 
-    def _add_round(self, event: events_pb.Event, _body: events_pb.RoundSettled) -> None:
+    def _add_round(self, event: pb.Event, _body: pb.RoundSettled) -> None:
         self._rounds.add(event.SerializeToString())
 
-    def _add_surge(self, event: events_pb.Event, body: events_pb.SurgeUpdated) -> None:
+    def _add_surge(self, event: pb.Event, body: pb.SurgeUpdated) -> None:
         cells = np.cumsum(np.array(body.cell_deltas[:], np.uint64), dtype=np.uint64).tolist()
         sequence = event.sequence
         at_us = timestamp_us(event.time)
@@ -142,17 +138,17 @@ class EventRows:
             if demand or supply or percent != NO_SURGE_PERCENT
         )
 
-    def _add_rating(self, _event: events_pb.Event, body: events_pb.JobRated | events_pb.RatingRevised) -> None:
+    def _add_rating(self, _event: pb.Event, body: pb.JobRated | pb.RatingRevised) -> None:
         self._last_ratings[body.rating.job_id, body.rating.rater] = body.rating.SerializeToString()
 
-    def _add_review(self, _event: events_pb.Event, body: events_pb.ReviewOpened | events_pb.ReviewDecided) -> None:
+    def _add_review(self, _event: pb.Event, body: pb.ReviewOpened | pb.ReviewDecided) -> None:
         self._last_reviews[body.review.review_id] = body.review.SerializeToString()
 
-    def _add_intervention(self, event: events_pb.Event, _body: events_pb.OperatorActed) -> None:
+    def _add_intervention(self, event: pb.Event, _body: pb.OperatorActed) -> None:
         self._interventions.add(event.SerializeToString())
 
 
-_HANDLERS: dict[str, Callable[[EventRows, events_pb.Event, Any], None]] = {
+_HANDLERS: dict[str, Callable[[EventRows, pb.Event, Any], None]] = {
     "offer_made": EventRows._add_offer,
     "offer_answered": EventRows._add_answer,
     "round_settled": EventRows._add_round,

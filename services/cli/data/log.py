@@ -24,8 +24,7 @@ from dispatcher.log.privacy import retention
 from dispatcher.log.privacy.pseudonyms import InvalidKey, Pseudonyms
 from dispatcher.log.verification import MAX_LISTED_VIOLATIONS, LogVerifier, verify_log
 from dispatcher.policy.defaults import time_zone_after
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from services.cli import options
 from services.cli.data.proofs import ProofCheck, ProofFiles, receipt, witness
 from services.cli.failures import USAGE, fail, report_violations, warn
@@ -107,16 +106,14 @@ def show(
         asyncio.run(_show_stored(settings, after, last, to_text))
         return
 
-    events: Iterable[events_pb.Event] = (event for event in read_log(source) if event.sequence > after)
+    events: Iterable[pb.Event] = (event for event in read_log(source) if event.sequence > after)
     if last is not None:
         events = deque(events, maxlen=last)
     for event in events:
         print(to_text(event))
 
 
-async def _show_stored(
-    settings: Settings, after: int, last: int | None, to_text: Callable[[events_pb.Event], str]
-) -> None:
+async def _show_stored(settings: Settings, after: int, last: int | None, to_text: Callable[[pb.Event], str]) -> None:
     async with open_stored_log(settings) as store:
         length = await fetch_log_length(store)
         if last is not None:
@@ -224,7 +221,7 @@ async def retain(settings: Settings, as_json: options.Json = False) -> None:
     """Coarsen and delete old location data as the current policy requires. A running server does this hourly."""
     # Apply the policy in force at the log's last event, as of the time of that event.
     async with open_stored_log(settings) as store:
-        policy = policy_pb.Policy()
+        policy = pb.Policy()
         now_us = 0
         numbers: dict[str, int] = {}
         with show_progress("reading", await fetch_log_length(store)) as report:
@@ -255,5 +252,5 @@ def _load_pseudonyms(path: Path | None) -> Pseudonyms | None:
         fail(f"{path}: {error}", USAGE)
 
 
-def _to_json(event: events_pb.Event) -> str:
+def _to_json(event: pb.Event) -> str:
     return json.dumps(as_data(event))

@@ -20,7 +20,7 @@ from dispatcher.measures.declaration import Family, Measure, to_named_values
 from dispatcher.measures.records.window import WHOLE_LOG
 from dispatcher.measures.report import format_catalogue, serialise_reading
 from dispatcher.measures.units import format_value
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.cli import options
 from services.cli.failures import USAGE, fail
 from services.cli.output import print_table
@@ -81,7 +81,7 @@ async def _compute_measures(window: Window, source: Path | None, settings: Setti
     """Compute a log's measures. For a market's entire log, resume from the cumulative measures stored by the server."""
     computed = Measures(window=window)
 
-    async def read_missing_events(log: LogReader) -> AsyncIterator[events_pb.Event]:
+    async def read_missing_events(log: LogReader) -> AsyncIterator[pb.Event]:
         nonlocal computed
         if window == WHOLE_LOG:
             computed = await load_whole_measures(log)

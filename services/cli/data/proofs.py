@@ -24,9 +24,7 @@ from dispatcher.log.tree.checkpoints import Checkpoint, open_checkpoint
 from dispatcher.log.tree.leaves import LogTree, encode_pay
 from dispatcher.log.tree.merkle import ProofError, check_consistency
 from dispatcher.log.tree.receipts import LEAF_HEAD, ProvedLine, check_receipt
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import log_service_pb2 as log_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, exit_on_error, fail, warn
 from services.cli.output import print_table
@@ -54,7 +52,7 @@ class Proof:
     """A verified checkpoint or receipt from a file. A bare checkpoint is a receipt with no worker or pay lines."""
 
     path: Path
-    receipt: log_pb.Receipt
+    receipt: pb.Receipt
     checkpoint: Checkpoint
     lines: list[ProvedLine]
 
@@ -64,16 +62,14 @@ def read_proofs(path: Path) -> list[Proof]:
     try:
         data = json.loads(path.read_bytes())
         records = data if data and isinstance(data, list) else [data]
-        return [
-            _verify_proof(path, ParseDict(record, log_pb.Receipt(), ignore_unknown_fields=True)) for record in records
-        ]
+        return [_verify_proof(path, ParseDict(record, pb.Receipt(), ignore_unknown_fields=True)) for record in records]
     except ProofError as error:
         fail(f"{path} proves nothing: {error}", FAILED)
     except (ValueError, TypeError, RecursionError, ParseError):
         fail(f"{path} is not a checkpoint or receipt: pass the original JSON file", USAGE)
 
 
-def _verify_proof(path: Path, message: log_pb.Receipt) -> Proof:
+def _verify_proof(path: Path, message: pb.Receipt) -> Proof:
     if message.worker_id or message.entries:
         checkpoint, lines = check_receipt(message)
     else:
@@ -105,7 +101,7 @@ class ProofCheck:
                     sequence = LEAF_HEAD.unpack_from(entry.leaf)[1]
                     self._pay_by_sequence.setdefault(sequence, []).append((proof, entry.pay))
 
-    def add(self, event: events_pb.Event) -> events_pb.Event:
+    def add(self, event: pb.Event) -> pb.Event:
         """Check the next event against the proofs and return it unchanged."""
         if not self._proofs_by_size:
             return event
@@ -211,7 +207,7 @@ def receipt(
 def _print_lines(lines: list[ProvedLine]) -> None:
     table = Table("event", "time", "job", "line", "amount")
     for line in sorted(lines, key=lambda line: line.sequence):
-        kind = name_or_number(types_pb.PriceLineKind, line.kind)
+        kind = name_or_number(pb.PriceLineKind, line.kind)
         amount = money.format_money(line.minor_units, line.currency_code)
         table.add_row(str(line.sequence), format_moment(line.time_us, UTC), line.job_id, kind.replace("_", " "), amount)
     print_table(table)
@@ -251,7 +247,7 @@ def witness(
         _report_conflict(file, response, key, error)
 
     temp_file = file.with_suffix(".unfinished")
-    temp_file.write_text(MessageToJson(log_pb.Receipt(checkpoint=response.checkpoint, verifier_key=key)), "utf-8")
+    temp_file.write_text(MessageToJson(pb.Receipt(checkpoint=response.checkpoint, verifier_key=key)), "utf-8")
     temp_file.replace(file)
 
     summary = f"{file} now holds the checkpoint of {pluralise(latest.size, 'event')} of {latest.origin}."
@@ -261,7 +257,7 @@ def witness(
         print(f"{summary} Later runs check them with the key\n{key}")
 
 
-def _report_conflict(file: Path, response: log_pb.GetCheckpointResponse, key: str, error: ProofError) -> NoReturn:
+def _report_conflict(file: Path, response: pb.GetCheckpointResponse, key: str, error: ProofError) -> NoReturn:
     """Save the first response that contradicts the checkpoint in ``file`` as evidence, and exit with an error."""
     conflict = file.with_suffix(".conflict.json")
     if not conflict.exists():
@@ -277,7 +273,7 @@ def _report_conflict(file: Path, response: log_pb.GetCheckpointResponse, key: st
     fail(f"the log's history has changed: {error}. Keep {file} and {conflict} as evidence", FAILED)
 
 
-async def _fetch_checkpoint(url: str, token: str, market: str, known_size: int) -> log_pb.GetCheckpointResponse:
+async def _fetch_checkpoint(url: str, token: str, market: str, known_size: int) -> pb.GetCheckpointResponse:
     address = f"{url.rstrip('/')}/gig.v1.LogService/GetCheckpoint"
     headers = {"Authorization": f"Bearer {token.strip()}"}
     if market:
@@ -299,7 +295,7 @@ async def _fetch_checkpoint(url: str, token: str, market: str, known_size: int) 
                 await asyncio.sleep(int(pause))
 
         if response.ok:
-            result = Parse(text, log_pb.GetCheckpointResponse(), ignore_unknown_fields=True)
+            result = Parse(text, pb.GetCheckpointResponse(), ignore_unknown_fields=True)
             open_checkpoint(result.checkpoint, result.verifier_key)  # an unsigned response cannot prove tampering
             return result
         reason = f"HTTP {response.status} {text!r:.300}"

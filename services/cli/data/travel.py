@@ -33,7 +33,7 @@ from geo.travel.models import HOURS, Profile, StraightLine, TravelTime
 from geo.travel.roads.building import BuiltTable
 from geo.travel.roads.table import RoadTable
 from geo.units import Floats
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, exit_on_error, fail, warn
 from services.cli.output import print_table
@@ -194,7 +194,7 @@ def _predict_road_s(network: RoadTable, trips: Trips) -> Floats:
     return network.on(trips.profile).legs(trips.from_lat, trips.from_lng, trips.to_lat, trips.to_lng, 0.0)[1]
 
 
-def _read_trips(log: Path) -> tuple[Trips, policy_pb.Policy]:
+def _read_trips(log: Path) -> tuple[Trips, pb.Policy]:
     """Return the log's trips and its last policy. Exit if there are too few trips."""
     try:
         with Console(stderr=True).status(f"reading {log}"):
@@ -218,14 +218,14 @@ def _read_trips(log: Path) -> tuple[Trips, policy_pb.Policy]:
     return plausible, policy
 
 
-def _fit_straight_line(trips: Trips, policy: policy_pb.Policy) -> StraightLine:
+def _fit_straight_line(trips: Trips, policy: pb.Policy) -> StraightLine:
     circuity = policy.travel.straight_line.circuity or TYPICAL_CIRCUITY
     return fit_straight_line(trips.straight_m, trips.duration_s, trips.hour, circuity, trips.zone)
 
 
 def _evaluate_models(
     trips: Trips,
-    policy: policy_pb.Policy,
+    policy: pb.Policy,
     roads: dict[str, RoadTable],
 ) -> list[dict[str, Any]]:
     """Return one row of error metrics per model, measured on the most recent trips.

@@ -14,10 +14,7 @@ from rich.table import Column, Table
 from dispatcher.core.formatting import format_choice, format_duration, format_moment
 from dispatcher.core.time_zones import day_start_us
 from dispatcher.core.times import SECOND, duration_us, set_time, timestamp_us
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import operations_lists_pb2 as lists_pb
-from gig.v1 import operations_service_pb2 as operations_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import USAGE, fail
@@ -47,8 +44,8 @@ def list_couriers(
     as_json: options.Json = False,
 ) -> None:
     """List online couriers, starting with the most recent shift. A search also finds offline couriers."""
-    courier_filter = lists_pb.CourierFilter(
-        states=[lookups.parse_enum_option(courier_pb.CourierState, "--state", name) for name in state or ()],
+    courier_filter = pb.CourierFilter(
+        states=[lookups.parse_enum_option(pb.CourierState, "--state", name) for name in state or ()],
         zone=zone,
         text=text,
     )
@@ -65,7 +62,7 @@ def list_couriers(
         courier = row.courier
         vehicle = ""
         if courier.HasField("profile"):
-            vehicle = format_choice(types_pb.VehicleType, courier.profile.vehicle_type)
+            vehicle = format_choice(pb.VehicleType, courier.profile.vehicle_type)
         online_since = ""
         if courier.HasField("online_time"):
             online_since = format_moment(timestamp_us(courier.online_time), time_zone)
@@ -75,7 +72,7 @@ def list_couriers(
 
         table.add_row(
             courier.courier_id,
-            format_choice(courier_pb.CourierState, courier.state),
+            format_choice(pb.CourierState, courier.state),
             vehicle,
             online_since,
             last_position,
@@ -111,7 +108,7 @@ def show_courier(
             return
 
         time_zone = client.time_zone()
-        typer.echo(f"Courier {courier_id}: {format_choice(courier_pb.CourierState, courier.state)}")
+        typer.echo(f"Courier {courier_id}: {format_choice(pb.CourierState, courier.state)}")
         for job in jobs:
             for sentence in describe_reservation_and_change(job, time_zone):
                 typer.echo(sentence)
@@ -147,15 +144,13 @@ def admit(
 
         records = [record for record, _ in documents]
         client.call(
-            operations_pb.AdmitCourierRequest(
-                reason=reason, courier_id=courier, documents=records, clear_documents=replace
-            )
+            pb.AdmitCourierRequest(reason=reason, courier_id=courier, documents=records, clear_documents=replace)
         )
 
     typer.echo(f"{courier}: admitted")
 
 
-def _parse_document(text: str) -> tuple[courier_pb.CourierDocument, date | None]:
+def _parse_document(text: str) -> tuple[pb.CourierDocument, date | None]:
     """Parse a --document value. Return the document, with no expiry set, and its first invalid day, if any."""
     kind, _, rest = text.partition(":")
     reference, _, last_day = rest.partition(":")
@@ -171,4 +166,4 @@ def _parse_document(text: str) -> tuple[courier_pb.CourierDocument, date | None]
 
     # Adding a day to date.max would overflow, so treat such a document as never expiring.
     next_day = None if day is None or day == date.max else day + timedelta(days=1)
-    return courier_pb.CourierDocument(kind=kind, reference=reference), next_day
+    return pb.CourierDocument(kind=kind, reference=reference), next_day

@@ -12,7 +12,7 @@ import segno
 import typer
 
 from dispatcher.core.roles import Role
-from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1 import pb
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import USAGE, fail
@@ -44,7 +44,7 @@ def invite(
         response = client.invite(person_id, roles.split(","), timedelta(days=days))
         profile_roles = set(response.invitation.roles) & {Role.CLIENT, Role.COURIER}
         if profile_roles or name or phone:
-            request = SetProfileRequest(
+            request = pb.SetProfileRequest(
                 person_id=person_id, display_name=name, phone=phone, roles=sorted(profile_roles)
             )
             client.call(request)

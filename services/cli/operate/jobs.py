@@ -28,10 +28,7 @@ from dispatcher.market.job_model.stops import (
     ready_us,
 )
 from gig.client import WrongState
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import operations_lists_pb2 as lists_pb
-from gig.v1 import operations_service_pb2 as operations_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from services.cli import options
 from services.cli.connection import RunningServer, to_command_terms, with_server
 from services.cli.failures import USAGE, fail, report_violations, warn
@@ -63,8 +60,8 @@ def list_jobs(
     as_json: options.Json = False,
 ) -> None:
     """List or search jobs. Active jobs are listed first, in order of urgency, followed by finished jobs."""
-    job_filter = lists_pb.JobFilter(
-        states=[lookups.parse_enum_option(job_pb.JobState, "--state", name) for name in state or ()],
+    job_filter = pb.JobFilter(
+        states=[lookups.parse_enum_option(pb.JobState, "--state", name) for name in state or ()],
         zone=zone,
         courier_id=courier,
         client_id=client,
@@ -117,7 +114,7 @@ def show_job(
 
         time_zone = caller.time_zone()
         courier = f", courier {job.courier_id}" if job.courier_id else ""
-        typer.echo(f"Job {job.job_id}: {format_choice(job_pb.JobState, job.state)}, client {job.client_id}{courier}")
+        typer.echo(f"Job {job.job_id}: {format_choice(pb.JobState, job.state)}, client {job.client_id}{courier}")
         if job.number:
             reference = f", reference {job.reference}" if job.reference else ""
             typer.echo(f"Number {job.number}{reference}")
@@ -125,27 +122,27 @@ def show_job(
         print_table(_build_stops_table(job))
         for sentence in (*_describe_terms(job, time_zone), *describe_reservation_and_change(job, time_zone)):
             typer.echo(sentence)
-        if job.state == job_pb.JOB_STATE_QUEUED:
+        if job.state == pb.JOB_STATE_QUEUED:
             with suppress(WrongState):  # the job may have just been offered to a courier
-                typer.echo(caller.call(transparency_pb.ExplainWaitRequest(job_id=job_id)).sentence)
+                typer.echo(caller.call(pb.ExplainWaitRequest(job_id=job_id)).sentence)
 
         lookups.print_history(history, limit, time_zone)
 
 
-def _build_stops_table(job: job_pb.Job) -> Table:
+def _build_stops_table(job: pb.Job) -> Table:
     table = Table("stop", "purpose", "state", "name", "address", box=None)
     for stop in job.stops:
         table.add_row(
             str(stop.stop_id),
-            format_choice(job_pb.StopPurpose, stop.purpose),
-            format_choice(job_pb.StopState, stop.state),
+            format_choice(pb.StopPurpose, stop.purpose),
+            format_choice(pb.StopState, stop.state),
             stop.details.contact_name,
             lookups.format_place(stop.place),
         )
     return table
 
 
-def _describe_terms(job: job_pb.Job, time_zone: tzinfo) -> Iterator[str]:
+def _describe_terms(job: pb.Job, time_zone: tzinfo) -> Iterator[str]:
     """Yield lines describing each stop's time window, service time and cash on delivery, followed by any estimates."""
     for stop in get_route(job):
         terms = []
@@ -172,16 +169,16 @@ def _describe_terms(job: job_pb.Job, time_zone: tzinfo) -> Iterator[str]:
         yield sentence
 
 
-def _format_state(job: job_pb.Job, time_zone: tzinfo) -> str:
+def _format_state(job: pb.Job, time_zone: tzinfo) -> str:
     """Format a job's state, including the pickup time if it is scheduled."""
-    if job.state == job_pb.JOB_STATE_SCHEDULED:
+    if job.state == pb.JOB_STATE_SCHEDULED:
         return f"scheduled for {format_moment(due_pickup_us(job), time_zone)}"
     if job.HasField("replaced_by"):
         return f"taken back, see #{job.replaced_by.number}"
-    return format_choice(job_pb.JobState, job.state)
+    return format_choice(pb.JobState, job.state)
 
 
-def _format_lateness(job: job_pb.Job, now_us: int) -> str:
+def _format_lateness(job: pb.Job, now_us: int) -> str:
     """Format how far past its promised time a job is or was, or return an empty string if it is not late."""
     if not job.HasField("promise_time"):
         return ""
@@ -214,17 +211,15 @@ def cancel(
     as_json: options.Json = False,
 ) -> None:
     """Cancel jobs in any state. After pickup, the courier is paid in full and the client pays for completed stops."""
-    at_fault = lookups.parse_enum_option(job_pb.Fault, "--fault", fault)
-    states = [lookups.parse_enum_option(job_pb.JobState, "--state", name) for name in state or ()]
-    selection = operations_pb.JobSelection(
-        states=states, courier_id=of_courier or None, zone=zone or None, text=text or None
-    )
+    at_fault = lookups.parse_enum_option(pb.Fault, "--fault", fault)
+    states = [lookups.parse_enum_option(pb.JobState, "--state", name) for name in state or ()]
+    selection = pb.JobSelection(states=states, courier_id=of_courier or None, zone=zone or None, text=text or None)
     if bool(job_ids) == bool(selection.ListFields()):
         fail("either specify jobs by ID, or select them with --state, --of-courier, --zone or --text", USAGE)
 
     with server.client(changes=True) as caller:
         response = caller.intervene(
-            transparency_pb.INTERVENTION_KIND_CANCEL_JOB,
+            pb.INTERVENTION_KIND_CANCEL_JOB,
             reason,
             job_ids=[lookups.resolve_job_id(caller, name) for name in job_ids or ()],
             selection=None if job_ids else selection,
@@ -243,7 +238,7 @@ def cancel(
     report_violations(() if as_json else refusals, len(refusals), f"of {count} refused")
 
 
-def _print_cancellations(response: operations_pb.InterveneResponse, *, preview: bool) -> None:
+def _print_cancellations(response: pb.InterveneResponse, *, preview: bool) -> None:
     if not response.results:
         typer.echo("Nothing matches.")
     for result in response.results:

@@ -19,9 +19,7 @@ from dispatcher.core.messages import value_names
 from dispatcher.core.times import timestamp_us
 from dispatcher.market.job_model.stops import due_pickup_us
 from gig.client import OperatorClient
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import operations_lists_pb2 as lists_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.cli.failures import FAILED, USAGE, fail
 
 Text = Annotated[
@@ -40,16 +38,16 @@ def parse_enum_option(enum: Any, option: str, name: str) -> Any:
     return values.get(name, 0)
 
 
-def parse_place(text: str, option: str) -> types_pb.Place:
+def parse_place(text: str, option: str) -> pb.Place:
     """Parse an option as an address if it contains a letter, and as latitude and longitude otherwise."""
     if any(character.isalpha() for character in text):
-        return types_pb.Place(address=text)
+        return pb.Place(address=text)
 
     try:
         latitude, longitude = map(float, text.split(","))
     except ValueError:
         fail(f"{option}: invalid position {text!r}: use latitude,longitude in degrees, such as 40.75,-73.98", USAGE)
-    return types_pb.Place(position=types_pb.Position(latitude=latitude, longitude=longitude))
+    return pb.Place(position=pb.Position(latitude=latitude, longitude=longitude))
 
 
 def resolve_job_id(client: OperatorClient, name: str) -> str:
@@ -57,13 +55,13 @@ def resolve_job_id(client: OperatorClient, name: str) -> str:
     if not re.fullmatch("#?[0-9]{1,10}", name):
         return name
 
-    jobs = list(client.find_jobs(lists_pb.JobFilter(text=f"#{name.lstrip('#')}")))
+    jobs = list(client.find_jobs(pb.JobFilter(text=f"#{name.lstrip('#')}")))
     if not jobs:
         fail(f"there is no job with the number {name}: see `gig job list`", FAILED)
     return jobs[0].job_id
 
 
-def format_price(amount: types_pb.Money) -> str:
+def format_price(amount: pb.Money) -> str:
     return money.format_money(amount.minor_units, amount.currency_code)
 
 
@@ -77,21 +75,21 @@ def to_dict(record: Message) -> Mapping[str, Any]:
     return MessageToDict(record, preserving_proto_field_name=True)
 
 
-def print_history(entries: Iterable[lists_pb.TimelineEntry], limit: int, time_zone: tzinfo) -> None:
+def print_history(entries: Iterable[pb.TimelineEntry], limit: int, time_zone: tzinfo) -> None:
     """Print the ``limit`` most recent history entries in chronological order."""
     for entry in reversed(list(islice(entries, limit))):
         typer.echo(f"{format_moment(timestamp_us(entry.time), time_zone)}  {entry.sentence}")
 
 
 _RESERVATIONS = {
-    job_pb.RESERVATION_STATE_OFFERED: "Courier {courier} can reserve {job} until {next}.",
-    job_pb.RESERVATION_STATE_AGREED: "Courier {courier} has reserved {job}, and is asked to confirm at {next}.",
-    job_pb.RESERVATION_STATE_CONFIRMING: "Courier {courier} has reserved {job}, and must confirm by {next}.",
-    job_pb.RESERVATION_STATE_CONFIRMED: "Courier {courier} has reserved {job}, and has confirmed it.",
+    pb.RESERVATION_STATE_OFFERED: "Courier {courier} can reserve {job} until {next}.",
+    pb.RESERVATION_STATE_AGREED: "Courier {courier} has reserved {job}, and is asked to confirm at {next}.",
+    pb.RESERVATION_STATE_CONFIRMING: "Courier {courier} has reserved {job}, and must confirm by {next}.",
+    pb.RESERVATION_STATE_CONFIRMED: "Courier {courier} has reserved {job}, and has confirmed it.",
 }
 
 
-def describe_reservation_and_change(job: job_pb.Job, time_zone: tzinfo) -> list[str]:
+def describe_reservation_and_change(job: pb.Job, time_zone: tzinfo) -> list[str]:
     """Describe the job's reservation and pending change, if any, in one sentence each."""
     sentences = []
 
@@ -103,7 +101,7 @@ def describe_reservation_and_change(job: job_pb.Job, time_zone: tzinfo) -> list[
         sentences.append(template.format(courier=reservation.courier_id, job=name, next=next_time))
 
     change = job.change
-    if change.state == job_pb.JOB_CHANGE_STATE_ASKED:
+    if change.state == pb.JOB_CHANGE_STATE_ASKED:
         old_pay = format_price(change.before.pay.total)
         new_pay = format_price(change.after.pay.total)
         sentences.append(
@@ -114,7 +112,7 @@ def describe_reservation_and_change(job: job_pb.Job, time_zone: tzinfo) -> list[
     return sentences
 
 
-def format_place(place: types_pb.Place) -> str:
+def format_place(place: pb.Place) -> str:
     """Return a place's name or address, falling back to its coordinates."""
     if name := place.label or place.address:
         return name

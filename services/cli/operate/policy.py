@@ -27,9 +27,7 @@ from dispatcher.policy.defaults import get_policy_time_zone
 from dispatcher.policy.document import diff_policies, list_parameters
 from dispatcher.policy.merging import find_conflicts, merge_policies, write_changes
 from gig.client import CallError, OperatorClient
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.oversight_service_pb2 import ComparePolicyRequest, PolicyPreview, PreviewPolicyRequest, SetPolicyRequest
-from gig.v1.people_service_pb2 import GetProfileRequest
+from gig.v1 import pb
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import FAILED, fail, warn
@@ -147,7 +145,7 @@ def publish(
 
         # Skip the merge if the currency differs, because the market will reject the policy anyway.
         if file_id and (update or not overwrite) and new.currency_code == old.currency_code:
-            past = client.call(ComparePolicyRequest(file_id=file_id))
+            past = client.call(pb.ComparePolicyRequest(file_id=file_id))
             merged = merge_policies(past.file_policy, new, latest)
             if not overwrite:
                 conflicts = find_conflicts(past.history, file_id, merged, latest, has_gaps=past.history_has_gaps)
@@ -180,7 +178,7 @@ def publish(
         if wait > old.notice_period.ToTimedelta():  # otherwise, the server computes the time from the notice period
             # Use the market's clock, which runs faster in demos and so may be ahead of this machine's.
             effective_time = timestamp(timestamp_us(client.market().time) + round(wait.total_seconds() * SECOND))
-        request = SetPolicyRequest(policy=new, effective_time=effective_time, based_on=latest, file_id=file_id)
+        request = pb.SetPolicyRequest(policy=new, effective_time=effective_time, based_on=latest, file_id=file_id)
         response = client.call(request)
 
     if as_json:
@@ -192,21 +190,21 @@ def publish(
     typer.echo(f"Policy {new.name!r} takes effect at {start}.")
 
 
-def _fetch_preview(server: RunningServer, policy: policy_pb.Policy) -> PolicyPreview:
+def _fetch_preview(server: RunningServer, policy: pb.Policy) -> pb.PolicyPreview:
     """Fetch the policy's preview. On failure, warn and return an empty one, so that publishing still works."""
     with server.client(timeout_s=PREVIEW_TIMEOUT_S) as client:
         try:
             with Console(stderr=True).status("Repricing the last 30 days"):
-                preview: PolicyPreview = client.call(PreviewPolicyRequest(policy=policy)).preview
+                preview: pb.PolicyPreview = client.call(pb.PreviewPolicyRequest(policy=policy)).preview
         except CallError as error:
             typer.echo(f"Warning: the preview failed: {error.message}", err=True)
-            return PolicyPreview()
+            return pb.PolicyPreview()
     return preview
 
 
 def _fetch_name(client: OperatorClient, courier_id: str) -> str:
     """Return a courier's display name, or their ID if they have none."""
-    name: str = client.call(GetProfileRequest(person_id=courier_id)).profile.display_name
+    name: str = client.call(pb.GetProfileRequest(person_id=courier_id)).profile.display_name
     return name or courier_id
 
 
@@ -247,10 +245,10 @@ def _confirm_update(name: str, *, can_ask: bool) -> None:
         fail(text, FAILED)
 
 
-def _update_file(name: str, old: policy_pb.Policy, new: policy_pb.Policy, *, dry_run: bool) -> policy_pb.Policy:
+def _update_file(name: str, old: pb.Policy, new: pb.Policy, *, dry_run: bool) -> pb.Policy:
     """Apply the changes between ``old`` and ``new`` to a policy file and return ``new``. Exit if that fails."""
     text = write_changes(Path(name).read_text("utf-8-sig"), old, new)
-    written = policy_pb.Policy()
+    written = pb.Policy()
     with suppress(PolicyError):
         written = policies.parse(text, name)
 
@@ -264,14 +262,14 @@ def _update_file(name: str, old: policy_pb.Policy, new: policy_pb.Policy, *, dry
     return new
 
 
-def _load_policy(name: str | None, server: RunningServer) -> policy_pb.Policy:
+def _load_policy(name: str | None, server: RunningServer) -> pb.Policy:
     if name is not None:
         return policies.load(name)
     with replace(server, operator=server.operator or "cli").client() as client:
         return client.policy().policy
 
 
-def _show_difference(old: policy_pb.Policy, new: policy_pb.Policy, as_json: bool) -> None:
+def _show_difference(old: pb.Policy, new: pb.Policy, as_json: bool) -> None:
     rows = diff_policies(old, new)
     if as_json:
         names = ("parameter", "before", "after", "meaning")

@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 from rich.table import Table
 
-from gig.v1 import webhook_service_pb2 as webhook_pb
+from gig.v1 import pb
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import FAILED, fail
@@ -36,7 +36,7 @@ def set_webhook(
     skip: Annotated[str, typer.Option(help="ID of a failed message to skip.", show_default=False)] = "",
 ) -> None:
     """Create, update or resume a webhook, and print its signing secret."""
-    request = webhook_pb.SetWebhookRequest(client_id=client, name=name, url=url, skip_message_id=skip)
+    request = pb.SetWebhookRequest(client_id=client, name=name, url=url, skip_message_id=skip)
     if kind == "all":
         request.clear_kinds = True
     else:
@@ -51,7 +51,7 @@ def set_webhook(
 def list_webhooks(server: RunningServer, as_json: options.Json = False) -> None:
     """List operator and client webhooks and their delivery failures."""
     with server.client() as operator:
-        response = operator.call(webhook_pb.ListWebhooksRequest())
+        response = operator.call(pb.ListWebhooksRequest())
 
     if as_json:
         print(json.dumps(lookups.to_dict(response)))
@@ -61,7 +61,7 @@ def list_webhooks(server: RunningServer, as_json: options.Json = False) -> None:
     print_table(table, map(_format_row, response.webhooks))
 
 
-def _format_row(webhook: webhook_pb.Webhook) -> tuple[str, ...]:
+def _format_row(webhook: pb.Webhook) -> tuple[str, ...]:
     name = webhook.name or f"client {webhook.client_id}"
     state = "paused" if webhook.paused else "active"
     kinds = ",".join(webhook.kinds) or "all"
@@ -73,7 +73,7 @@ def _format_row(webhook: webhook_pb.Webhook) -> tuple[str, ...]:
 def send_test(server: RunningServer, name: Name = "", client: Client = "") -> None:
     """Have the server send a signed webhook_test message."""
     with server.client() as operator:
-        response = operator.call(webhook_pb.TestWebhookRequest(client_id=client, name=name))
+        response = operator.call(pb.TestWebhookRequest(client_id=client, name=name))
 
     if response.failure:
         fail(f"the endpoint did not accept the message: {response.failure}", FAILED)
@@ -85,7 +85,7 @@ def send_test(server: RunningServer, name: Name = "", client: Client = "") -> No
 def remove(server: RunningServer, name: Name = "", client: Client = "") -> None:
     """Remove a webhook. Pending messages are not delivered."""
     with server.client() as operator:
-        response = operator.call(webhook_pb.DeleteWebhookRequest(client_id=client, name=name))
+        response = operator.call(pb.DeleteWebhookRequest(client_id=client, name=name))
 
     if not response.deleted:
         fail("there is no such webhook: `gig webhooks list` shows the existing ones", FAILED)

@@ -21,7 +21,7 @@ from dispatcher.log.backup import BackupError, find_parts, read_parts
 from dispatcher.log.store import LogStore, open_pool
 from dispatcher.log.verification import LogVerifier
 from dispatcher.market.operations.apply import SKIPPED_JOB_NUMBERS
-from gig.v1.events_pb2 import Event
+from gig.v1 import pb
 from services.backups import restoring
 from services.backups.folder import check_backup, list_backups
 from services.backups.writing import write_backup
@@ -199,7 +199,7 @@ async def _restore_log_files(folder: Path, settings: Settings, until: int | None
     _report(last, market_id, command, verifier, {}, as_json=as_json)
 
 
-async def _fetch_last_event(pool: asyncpg.Pool, market_id: str) -> Event:
+async def _fetch_last_event(pool: asyncpg.Pool, market_id: str) -> pb.Event:
     store = LogStore(pool, market_id)
     return await store.event(await store.length())
 
@@ -227,7 +227,7 @@ def _build_serve_command(settings: Settings, market_ids: Collection[str], paths:
 
 
 def _report(
-    last: Event,
+    last: pb.Event,
     market_id: str,
     command: str,
     verifier: LogVerifier,

@@ -13,7 +13,7 @@ from google.protobuf.json_format import MessageToDict
 from nats.aio.client import Client
 from rich.table import Table
 
-from gig.v1 import bus_pb2 as bus_pb
+from gig.v1 import pb
 from services.cli import options
 from services.cli.failures import USAGE, fail
 from services.cli.options import ATTENTION, DISCOVERY, NATS, STATUS_ADDRESS, with_settings
@@ -32,10 +32,10 @@ from services.runtime.settings import Settings
 cluster_app = typer.Typer(help="Inspect a cluster and move markets between its worker processes.", no_args_is_help=True)
 
 STATES = {
-    bus_pb.MARKET_STATE_SERVING: "serving",
-    bus_pb.MARKET_STATE_STANDBY: "standing by",
-    bus_pb.MARKET_STATE_MOVING: "moving",
-    bus_pb.MARKET_STATE_LOADING: "loading",
+    pb.MARKET_STATE_SERVING: "serving",
+    pb.MARKET_STATE_STANDBY: "standing by",
+    pb.MARKET_STATE_MOVING: "moving",
+    pb.MARKET_STATE_LOADING: "loading",
 }
 # Maximum number of markets listed per process and state.
 MAX_MARKETS_NAMED = 8
@@ -133,11 +133,11 @@ def _connect(settings: ClusterSettings) -> AbstractAsyncContextManager[Client]:
     return nats_connection(settings, "operator", "operator")
 
 
-def _get_process_ids(presences: Iterable[bus_pb.Presence]) -> list[str]:
+def _get_process_ids(presences: Iterable[pb.Presence]) -> list[str]:
     return [presence.process_id for presence in presences]
 
 
-def _format_markets(presence: bus_pb.Presence) -> str:
+def _format_markets(presence: pb.Presence) -> str:
     """Format a process's markets by state, for example ``serving paris; standing by lyon, nice``."""
     parts = []
     for state, text in STATES.items():

@@ -27,8 +27,7 @@ from dispatcher.core.validation import find_message_violations
 from dispatcher.market.travel.speeds import PROFILES
 from geo.travel.models import Profile
 from geo.travel.roads.files import RoadsError, get_network_folder
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.backups.writing import prepare_folder
 from services.cli.failures import USAGE, exit_on_error, fail, warn
 from services.cli.output import get_program_name
@@ -268,9 +267,9 @@ def _ask_choices(interview: Interview, folder: Path) -> Choices:
     kind = ask("kind", _parse_kind, "delivery")
     if kind == "delivery":
         goods = ask("goods", _parse_goods, "express")
-        suggested_vehicle = "cargo_bike" if goods == types_pb.GOODS_PARCEL else "bicycle"
+        suggested_vehicle = "cargo_bike" if goods == pb.GOODS_PARCEL else "bicycle"
     else:
-        goods = types_pb.GOODS_UNSPECIFIED
+        goods = pb.GOODS_UNSPECIFIED
         suggested_vehicle = "car"
     vehicles = ask("vehicles", partial(_parse_vehicles, kind), suggested_vehicle)
 
@@ -381,7 +380,7 @@ def _parse_currency(text: str) -> str:
 
 
 def _parse_phone(text: str) -> str:
-    if "office_phone" in dict(find_message_violations(policy_pb.Policy(office_phone=text))):
+    if "office_phone" in dict(find_message_violations(pb.Policy(office_phone=text))):
         raise ValueError("must be a phone number such as +376 123 456")
     return text
 
@@ -400,15 +399,15 @@ def _parse_choice(first: str, second: str, text: str) -> str:
     return text
 
 
-def _parse_goods(text: str) -> types_pb.Goods.ValueType:
+def _parse_goods(text: str) -> pb.Goods.ValueType:
     match = re.fullmatch("(meal|express|parcel)s?", text.lower())
     if match is None:
         raise ValueError("must be meals, express or parcels")
-    return parse_enum_value(types_pb.Goods, match[1])
+    return parse_enum_value(pb.Goods, match[1])
 
 
-def _parse_vehicles(kind: Kind, text: str) -> list[types_pb.VehicleType.ValueType]:
-    by_name = {value_name(types_pb.VehicleType, vehicle): vehicle for vehicle in market_folder.get_capacities(kind)}
+def _parse_vehicles(kind: Kind, text: str) -> list[pb.VehicleType.ValueType]:
+    by_name = {value_name(pb.VehicleType, vehicle): vehicle for vehicle in market_folder.get_capacities(kind)}
 
     words = re.sub("cargo[ -]", "cargo_", text.lower()).replace(",", " ").split()
     names = dict.fromkeys(words)  # deduplicate, preserving order
@@ -440,7 +439,7 @@ def _parse_centre(text: str) -> str:
     return "{},{}".format(*parse_map_centre(text))
 
 
-def _get_profiles(vehicles: Sequence[types_pb.VehicleType.ValueType]) -> list[Profile]:
+def _get_profiles(vehicles: Sequence[pb.VehicleType.ValueType]) -> list[Profile]:
     return sorted({PROFILES[vehicle] for vehicle in vehicles})
 
 
@@ -457,7 +456,7 @@ def _prepare_backups(folder: Path, text: str) -> str:
     return backups
 
 
-def _prepare_map(folder: Path, vehicles: Sequence[types_pb.VehicleType.ValueType], extract: str) -> bool:
+def _prepare_map(folder: Path, vehicles: Sequence[pb.VehicleType.ValueType], extract: str) -> bool:
     """Build the roads, addresses and street map from an extract. Return False if none was given. Raises RoadsError."""
     if not extract:
         return False

@@ -11,7 +11,7 @@ from typing import Literal
 from dispatcher import policy as policies
 from dispatcher.core import money
 from dispatcher.market.travel.speeds import PROFILES
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.routing.street_names import split_words
 
 POLICY_FILE = "policy.toml"
@@ -43,14 +43,14 @@ class Choices:
     currency: str
     tax: int
     kind: Kind
-    vehicles: Sequence[types_pb.VehicleType.ValueType]
+    vehicles: Sequence[pb.VehicleType.ValueType]
     price: int
     price_per_km: int
     pay: int
     pay_per_km: int
     has_map: bool
     centre: str
-    goods: types_pb.Goods.ValueType
+    goods: pb.Goods.ValueType
     firm: str = ""
     office_phone: str = ""
     hourly_wage: int = 0
@@ -270,7 +270,7 @@ def render_policy(choices: Choices) -> str:
     priced_vehicle = min(choices.vehicles, key=lambda vehicle: PROFILES[vehicle])
 
     kind_values = dict(VALUES_BY_KIND[choices.kind])
-    allowance_s = 1800 if choices.goods == types_pb.GOODS_MEAL else 7200
+    allowance_s = 1800 if choices.goods == pb.GOODS_MEAL else 7200
     kind_values["matching"] = str(kind_values["matching"]).format(allowance_s=allowance_s)
 
     return POLICY.format(
@@ -295,9 +295,9 @@ def render_policy(choices: Choices) -> str:
         propose=json.dumps(choices.propose),
         most_expense=min(EXPENSE_LIMIT_FACTOR * typical_price, MAX_AMOUNT),
         most_money=min(MONEY_LIMIT_FACTOR * typical_price, MAX_AMOUNT),
-        goods=GOODS.format(types_pb.Goods.Name(choices.goods)) if choices.goods else "",
+        goods=GOODS.format(pb.Goods.Name(choices.goods)) if choices.goods else "",
         ride_payments=RIDE_PAYMENTS.format(json.dumps(choices.paid_in_car)) if choices.kind == "rides" else "",
-        priced_vehicle=types_pb.VehicleType.Name(priced_vehicle),
+        priced_vehicle=pb.VehicleType.Name(priced_vehicle),
         late_fee=_format_late_fee(choices),
         capacities="\n".join(_format_capacity_row(choices.kind, vehicle) for vehicle in choices.vehicles),
     )
@@ -310,14 +310,14 @@ def _format_late_fee(choices: Choices) -> str:
     return f"compensation_minor_units = {choices.pay}"
 
 
-def get_capacities(kind: Kind) -> dict[types_pb.VehicleType.ValueType, types_pb.Load]:
+def get_capacities(kind: Kind) -> dict[pb.VehicleType.ValueType, pb.Load]:
     """Return the capacity of each vehicle type that is suitable for this kind of market."""
     rows = policies.preset(kind).capacities
     return {row.vehicle_type: row.capacity for row in rows if kind == "delivery" or row.capacity.persons}
 
 
-def _format_capacity_row(kind: Kind, vehicle: types_pb.VehicleType.ValueType) -> str:
+def _format_capacity_row(kind: Kind, vehicle: pb.VehicleType.ValueType) -> str:
     load = ", ".join(f"{field.name} = {value}" for field, value in get_capacities(kind)[vehicle].ListFields())
-    if kind == "rides" and vehicle == types_pb.VEHICLE_TYPE_VAN:
+    if kind == "rides" and vehicle == pb.VEHICLE_TYPE_VAN:
         load += ", wheelchairs = 1"
-    return f'    {{ vehicle_type = "{types_pb.VehicleType.Name(vehicle)}", capacity = {{ {load} }} }},'
+    return f'    {{ vehicle_type = "{pb.VehicleType.Name(vehicle)}", capacity = {{ {load} }} }},'

@@ -16,8 +16,7 @@ from nats.aio.client import Client
 from nats.aio.msg import Msg
 
 from dispatcher.core.errors import NotServed
-from gig.v1 import bus_pb2 as bus_pb
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.calls.errors import FailedCall
 from services.calls.worker import ClosedOutbox, Outbox
@@ -36,16 +35,16 @@ WINDOW = 32
 MAX_TRANSIT_S = SILENCE_S
 
 # Sends a frame for an open RPC to its worker. The second argument is whether the frame may be delayed for batching.
-Send = Callable[[bus_pb.EdgeFrame, bool], None]
+Send = Callable[[pb.EdgeFrame, bool], None]
 
 
-def _build_first_frame(number: int, kind: bus_pb.EdgeFrameKind.ValueType, call: Call[Any]) -> bus_pb.EdgeFrame:
+def _build_first_frame(number: int, kind: pb.EdgeFrameKind.ValueType, call: Call[Any]) -> pb.EdgeFrame:
     """Build the frame that starts an RPC."""
     request = call.request
-    if kind == bus_pb.EDGE_FRAME_KIND_CONNECT:
-        request = courier_pb.ConnectRequest(hello=request)
+    if kind == pb.EDGE_FRAME_KIND_CONNECT:
+        request = pb.ConnectRequest(hello=request)
 
-    return bus_pb.EdgeFrame(
+    return pb.EdgeFrame(
         number=number,
         kind=kind,
         method=call.method,
@@ -62,9 +61,9 @@ def _build_first_frame(number: int, kind: bus_pb.EdgeFrameKind.ValueType, call: 
     )
 
 
-def _to_error(frame: bus_pb.WorkerFrame, market_id: str) -> FailedCall | NotServed:
+def _to_error(frame: pb.WorkerFrame, market_id: str) -> FailedCall | NotServed:
     """Convert an RPC's final frame to the error that the caller receives."""
-    if frame.kind == bus_pb.WORKER_FRAME_KIND_FAILURE:
+    if frame.kind == pb.WORKER_FRAME_KIND_FAILURE:
         return FailedCall(status_pb2.Status.FromString(frame.body))
     return NotServed(market_id)
 
@@ -80,7 +79,7 @@ class Outgoing(Protocol):
     market_id: str
     worker_id: str
 
-    def receive(self, frame: bus_pb.WorkerFrame) -> bool:
+    def receive(self, frame: pb.WorkerFrame) -> bool:
         """Handle a frame from the worker, and return whether the RPC has finished."""
 
     def lose(self) -> None:
@@ -95,9 +94,9 @@ class OutgoingRequest:
         self.worker_id = ""
         self.response: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
 
-    def receive(self, frame: bus_pb.WorkerFrame) -> bool:
+    def receive(self, frame: pb.WorkerFrame) -> bool:
         if not self.response.done():  # the caller may have given up
-            if frame.kind == bus_pb.WORKER_FRAME_KIND_ANSWER:
+            if frame.kind == pb.WORKER_FRAME_KIND_ANSWER:
                 self.response.set_result(frame.body)
             else:
                 self.response.set_exception(_to_error(frame, self.market_id))
@@ -120,14 +119,14 @@ class OutgoingStream:
         self._received: asyncio.Queue[bytes | Exception | None] = asyncio.Queue()
         self._received_count = 0
 
-    def receive(self, frame: bus_pb.WorkerFrame) -> bool:
-        if frame.kind == bus_pb.WORKER_FRAME_KIND_ANSWER:
+    def receive(self, frame: pb.WorkerFrame) -> bool:
+        if frame.kind == pb.WORKER_FRAME_KIND_ANSWER:
             self._received_count += 1
             if frame.order == self._received_count:
                 self._received.put_nowait(frame.body)
                 return False
             self.lose()  # a response is missing
-        elif frame.kind == bus_pb.WORKER_FRAME_KIND_END and frame.order == self._received_count:
+        elif frame.kind == pb.WORKER_FRAME_KIND_END and frame.order == self._received_count:
             self._received.put_nowait(None)
         else:
             self._received.put_nowait(_to_error(frame, self.market_id))
@@ -146,7 +145,7 @@ class OutgoingStream:
 
             read_count += 1
             if read_count % (WINDOW // 2) == 0:
-                self._send(bus_pb.EdgeFrame(number=self._number, kind=bus_pb.EDGE_FRAME_KIND_CREDIT), False)
+                self._send(pb.EdgeFrame(number=self._number, kind=pb.EDGE_FRAME_KIND_CREDIT), False)
 
 
 class OutgoingConnection:
@@ -166,15 +165,15 @@ class OutgoingConnection:
         self._received_count = 0
         self._welcomed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
-    def receive(self, frame: bus_pb.WorkerFrame) -> bool:
-        if frame.kind == bus_pb.WORKER_FRAME_KIND_ANSWER:
+    def receive(self, frame: pb.WorkerFrame) -> bool:
+        if frame.kind == pb.WORKER_FRAME_KIND_ANSWER:
             self._received_count += 1
             if frame.order == self._received_count:
-                self._outbox.send(courier_pb.ConnectResponse.FromString(frame.body))
+                self._outbox.send(pb.ConnectResponse.FromString(frame.body))
                 self._mark_welcomed()
                 return False
             self.lose()  # a message is missing
-        elif frame.kind == bus_pb.WORKER_FRAME_KIND_END and frame.order == self._received_count:
+        elif frame.kind == pb.WORKER_FRAME_KIND_END and frame.order == self._received_count:
             self._outbox.end()
         else:
             self._outbox.end(_to_error(frame, self.market_id))
@@ -190,26 +189,26 @@ class OutgoingConnection:
         """Wait for the worker's first message, which the worker sends unprompted."""
         await self._welcomed
 
-    async def handle(self, message: courier_pb.ConnectRequest) -> None:
+    async def handle(self, message: pb.ConnectRequest) -> None:
         """Send a message to the worker. The acknowledgement arrives through the outbox."""
         self._send_frame(
-            bus_pb.EDGE_FRAME_KIND_MESSAGE, message.SerializeToString(), may_delay=message.HasField("locations")
+            pb.EDGE_FRAME_KIND_MESSAGE, message.SerializeToString(), may_delay=message.HasField("locations")
         )
 
     def refuse(self, number: int, status: status_pb2.Status) -> None:
-        refusal = courier_pb.Refusal(number=number, status=status)
-        self._send_frame(bus_pb.EDGE_FRAME_KIND_REFUSE, refusal.SerializeToString())
+        refusal = pb.Refusal(number=number, status=status)
+        self._send_frame(pb.EDGE_FRAME_KIND_REFUSE, refusal.SerializeToString())
 
     def finish(self) -> None:
-        self._send_frame(bus_pb.EDGE_FRAME_KIND_FINISH)
+        self._send_frame(pb.EDGE_FRAME_KIND_FINISH)
 
     def close(self) -> None:
         self._cancel()
         self._outbox = ClosedOutbox()
 
-    def _send_frame(self, kind: bus_pb.EdgeFrameKind.ValueType, body: bytes = b"", *, may_delay: bool = False) -> None:
+    def _send_frame(self, kind: pb.EdgeFrameKind.ValueType, body: bytes = b"", *, may_delay: bool = False) -> None:
         self._sent_count += 1
-        self._send(bus_pb.EdgeFrame(number=self._number, kind=kind, order=self._sent_count, body=body), may_delay)
+        self._send(pb.EdgeFrame(number=self._number, kind=kind, order=self._sent_count, body=body), may_delay)
 
     def _mark_welcomed(self) -> None:
         if not self._welcomed.done():
@@ -230,8 +229,8 @@ class EdgeSide:
         self._metrics = metrics
         self._connection = connection
         self._edge_id = edge_id
-        self._sender = Sender[bus_pb.EdgeFrame](
-            connection, lambda frames: bus_pb.EdgeFrames(edge_id=edge_id, frames=frames), lambda: self._requests
+        self._sender = Sender[pb.EdgeFrame](
+            connection, lambda frames: pb.EdgeFrames(edge_id=edge_id, frames=frames), lambda: self._requests
         )
 
         # The number of unary RPCs in flight.
@@ -273,7 +272,7 @@ class EdgeSide:
         number = next(self._numbers)
         now_s = monotonic()
         left_s = call.begin_by_s - now_s
-        frame = _build_first_frame(number, bus_pb.EDGE_FRAME_KIND_REQUEST, call)
+        frame = _build_first_frame(number, pb.EDGE_FRAME_KIND_REQUEST, call)
         frame.begin_by_ms = self.workers.to_clock_ms(self._get_worker(market_id), now_s + min(left_s, MAX_TRANSIT_S))
         frame.report_begin = left_s < MAX_TRANSIT_S  # the regular check could come too late
 
@@ -298,7 +297,7 @@ class EdgeSide:
     async def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
         number = next(self._numbers)
         outgoing = OutgoingStream(market_id, number, self._send_to_worker)
-        self._begin(number, outgoing, _build_first_frame(number, bus_pb.EDGE_FRAME_KIND_STREAM, call))
+        self._begin(number, outgoing, _build_first_frame(number, pb.EDGE_FRAME_KIND_STREAM, call))
 
         try:
             async for response in outgoing.responses():
@@ -306,11 +305,11 @@ class EdgeSide:
         finally:
             self._cancel(number)
 
-    def connect(self, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox) -> OutgoingConnection:
+    def connect(self, market_id: str, call: Call[pb.Hello], outbox: Outbox) -> OutgoingConnection:
         number = next(self._numbers)
         cancel = partial(self._cancel, number)
         outgoing = OutgoingConnection(market_id, number, self._send_to_worker, outbox, cancel)
-        self._begin(number, outgoing, _build_first_frame(number, bus_pb.EDGE_FRAME_KIND_CONNECT, call))
+        self._begin(number, outgoing, _build_first_frame(number, pb.EDGE_FRAME_KIND_CONNECT, call))
         return outgoing
 
     async def wait_for_worker(self, market_id: str, timeout_s: float) -> None:
@@ -331,7 +330,7 @@ class EdgeSide:
         or its response was dropped, the worker replies that it has no such RPC in flight, and the edge retries it.
         """
         for number in self._overdue & self._unanswered:
-            check = bus_pb.EdgeFrame(number=number, kind=bus_pb.EDGE_FRAME_KIND_CHECK, report_begin=True)
+            check = pb.EdgeFrame(number=number, kind=pb.EDGE_FRAME_KIND_CHECK, report_begin=True)
             self._send_to_worker(check, may_delay=True)
         self._overdue = set(self._unanswered)
 
@@ -339,7 +338,7 @@ class EdgeSide:
         """Fail all open RPCs, because the bus connection was interrupted and frames may have been lost."""
         self._lose(list(self._open))
 
-    def _begin(self, number: int, outgoing: Outgoing, frame: bus_pb.EdgeFrame) -> None:
+    def _begin(self, number: int, outgoing: Outgoing, frame: pb.EdgeFrame) -> None:
         self._open[number] = outgoing
         self._by_market[outgoing.market_id][number] = outgoing
         self._unanswered.add(number)
@@ -355,7 +354,7 @@ class EdgeSide:
     def _cancel(self, number: int) -> None:
         """Cancel an RPC on its worker, unless it has already finished."""
         if number in self._open:
-            self._send_to_worker(bus_pb.EdgeFrame(number=number, kind=bus_pb.EDGE_FRAME_KIND_CANCEL), may_delay=False)
+            self._send_to_worker(pb.EdgeFrame(number=number, kind=pb.EDGE_FRAME_KIND_CANCEL), may_delay=False)
             self._forget(number)
 
     def _forget(self, number: int) -> None:
@@ -366,7 +365,7 @@ class EdgeSide:
         if outgoing is not None:
             del self._by_market[outgoing.market_id][number]
 
-    def _send_to_worker(self, frame: bus_pb.EdgeFrame, may_delay: bool) -> None:
+    def _send_to_worker(self, frame: pb.EdgeFrame, may_delay: bool) -> None:
         """Send a follow-up frame for an open RPC to the worker handling it."""
         outgoing = self._open.get(frame.number)
         if outgoing is None:
@@ -384,17 +383,17 @@ class EdgeSide:
         return "" if entry is None else entry.worker_id
 
     async def _receive(self, message: Msg) -> None:
-        batch = bus_pb.WorkerFrames.FromString(message.data)
+        batch = pb.WorkerFrames.FromString(message.data)
         for frame in batch.frames:
             outgoing = self._open.get(frame.number)
             if outgoing is None or _is_stale(outgoing, batch.worker_id, frame):
                 # Nobody wants this frame. Cancel its stream, which an earlier edge with this name may have opened.
-                if frame.kind == bus_pb.WORKER_FRAME_KIND_ANSWER and frame.order:
-                    cancel = bus_pb.EdgeFrame(number=frame.number, kind=bus_pb.EDGE_FRAME_KIND_CANCEL)
+                if frame.kind == pb.WORKER_FRAME_KIND_ANSWER and frame.order:
+                    cancel = pb.EdgeFrame(number=frame.number, kind=pb.EDGE_FRAME_KIND_CANCEL)
                     self._sender.add(subjects.worker(batch.worker_id), cancel)
                 continue
 
-            if frame.kind == bus_pb.WORKER_FRAME_KIND_BEGUN:
+            if frame.kind == pb.WORKER_FRAME_KIND_BEGUN:
                 self._begun.add(frame.number)
                 continue
 
@@ -410,13 +409,13 @@ class EdgeSide:
 
     async def _on_heartbeat(self, message: Msg) -> None:
         await self.processes.hear(message)
-        presence = bus_pb.Presence.FromString(message.data)
+        presence = pb.Presence.FromString(message.data)
         previous = self.workers.add(presence)
         if previous is not None and was_interrupted(previous, presence):
             self._lose(self._find_calls(presence.process_id))
 
         for status in presence.markets:
-            if status.state == bus_pb.MARKET_STATE_SERVING:
+            if status.state == pb.MARKET_STATE_SERVING:
                 self._note_route(status.market_id, presence.process_id, status.epoch)
             elif status.market_id not in self._directory.markets:
                 self._directory.note(status.market_id)  # its requests wait until a worker has loaded it
@@ -449,11 +448,11 @@ class EdgeSide:
             outgoing.lose()
 
 
-def _is_stale(outgoing: Outgoing, worker_id: str, frame: bus_pb.WorkerFrame) -> bool:
+def _is_stale(outgoing: Outgoing, worker_id: str, frame: pb.WorkerFrame) -> bool:
     """Return whether a frame comes from a worker other than the one that the RPC was sent to.
 
     A worker that has lost its market keeps receiving requests for a few seconds, and rejects them. A unary response is
     never stale, because a worker sends one only while it owns the market.
     """
-    is_response = frame.kind == bus_pb.WORKER_FRAME_KIND_ANSWER and isinstance(outgoing, OutgoingRequest)
+    is_response = frame.kind == pb.WORKER_FRAME_KIND_ANSWER and isinstance(outgoing, OutgoingRequest)
     return outgoing.worker_id not in ("", worker_id) and not is_response

@@ -13,8 +13,7 @@ from nats.aio.client import Client
 from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
 
-from gig.v1 import bus_pb2 as bus_pb
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.calls.bus import MarketEntry
 from services.calls.call import Call
 from services.calls.worker import MarketCalls, Outbox
@@ -82,7 +81,7 @@ class NatsBus:
         await end_tasks(self._tasks)
 
     @property
-    def processes(self) -> list[bus_pb.Presence]:
+    def processes(self) -> list[pb.Presence]:
         return self._edge.processes.list_known()
 
     @property
@@ -96,7 +95,7 @@ class NatsBus:
     def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
         return self._edge.stream(market_id, call)
 
-    def connect(self, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox) -> OutgoingConnection:
+    def connect(self, market_id: str, call: Call[pb.Hello], outbox: Outbox) -> OutgoingConnection:
         return self._edge.connect(market_id, call, outbox)
 
     def accepting(self, market_id: str) -> bool:
@@ -174,7 +173,7 @@ class NatsBus:
 
     async def _detect_duplicate_name(self, message: Msg) -> None:
         """Detect an older process with the same name. The older process keeps running, and this one must exit."""
-        start_time = bus_pb.Presence.FromString(message.data).start_time
+        start_time = pb.Presence.FromString(message.data).start_time
         presence = self.heartbeat.presence
         if (start_time.seconds, start_time.nanos) < (presence.start_time.seconds, presence.start_time.nanos):
             self._lose(

@@ -14,7 +14,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from nats.aio.client import Client
 from nats.aio.msg import Msg
 
-from gig.v1 import bus_pb2 as bus_pb
+from gig.v1 import pb
 from services.cluster.bus import subjects
 from services.runtime.garbage import around_full_collection
 from services.runtime.nats import flush_all
@@ -40,14 +40,14 @@ def read_clock_ms() -> int:
     return _CLOCK_START_MS + int(monotonic() * 1000)
 
 
-def build_presence(process_id: str, role: ProcessRole, http_address: str = "") -> bus_pb.Presence:
+def build_presence(process_id: str, role: ProcessRole, http_address: str = "") -> pb.Presence:
     """Build the heartbeat message for a process, with the current time as its start time."""
     start_time = Timestamp()
     start_time.GetCurrentTime()
-    return bus_pb.Presence(process_id=process_id, role=role, http_address=http_address, start_time=start_time)
+    return pb.Presence(process_id=process_id, role=role, http_address=http_address, start_time=start_time)
 
 
-def was_interrupted(previous: bus_pb.Presence, current: bus_pb.Presence) -> bool:
+def was_interrupted(previous: pb.Presence, current: pb.Presence) -> bool:
     """Return whether a process restarted or reconnected between two heartbeats, so frames may have been lost."""
     return previous.connection != current.connection or previous.start_time != current.start_time
 
@@ -55,13 +55,13 @@ def was_interrupted(previous: bus_pb.Presence, current: bus_pb.Presence) -> bool
 class Heartbeat:
     """Sends this process's heartbeats. To publish a change immediately, update ``presence`` and call ``announce``."""
 
-    def __init__(self, connection: Client, presence: bus_pb.Presence) -> None:
+    def __init__(self, connection: Client, presence: pb.Presence) -> None:
         self._connection = connection
         self.presence = presence
         self._subject = subjects.presence(presence.role, presence.process_id)
         self._changed = asyncio.Event()
 
-    def set_market(self, market_id: str, state: bus_pb.MarketState.ValueType, epoch: int = 0) -> None:
+    def set_market(self, market_id: str, state: pb.MarketState.ValueType, epoch: int = 0) -> None:
         """Announce the state of a market on this worker.
 
         Args:
@@ -76,7 +76,7 @@ class Heartbeat:
 
         entry.state = state
         entry.epoch = epoch or entry.epoch
-        if state == bus_pb.MARKET_STATE_UNSPECIFIED:
+        if state == pb.MARKET_STATE_UNSPECIFIED:
             markets.remove(entry)
         self.announce()
 
@@ -88,10 +88,10 @@ class Heartbeat:
                 market.sequence = sequence
                 market.stalled = stalled
 
-    def get_state(self, market_id: str) -> bus_pb.MarketState.ValueType:
+    def get_state(self, market_id: str) -> pb.MarketState.ValueType:
         """Return the announced state of a market on this worker, or UNSPECIFIED."""
         states = (status.state for status in self.presence.markets if status.market_id == market_id)
-        return next(states, bus_pb.MARKET_STATE_UNSPECIFIED)
+        return next(states, pb.MARKET_STATE_UNSPECIFIED)
 
     def announce(self) -> None:
         """Send a heartbeat now."""
@@ -145,14 +145,14 @@ class Peers:
         self._clock = clock
         self._checked_s = clock()
         self._silence_s = silence_s
-        self._heard: dict[str, tuple[bus_pb.Presence, float]] = {}
+        self._heard: dict[str, tuple[pb.Presence, float]] = {}
 
     @property
-    def present(self) -> Mapping[str, bus_pb.Presence]:
+    def present(self) -> Mapping[str, pb.Presence]:
         """Return the latest heartbeat from each live process."""
         return {process_id: presence for process_id, (presence, _) in self._heard.items()}
 
-    def add(self, presence: bus_pb.Presence) -> bus_pb.Presence | None:
+    def add(self, presence: pb.Presence) -> pb.Presence | None:
         """Store a heartbeat, and return the process's previous one, if any."""
         previous = self._heard.get(presence.process_id)
         self._heard[presence.process_id] = presence, self._clock()
@@ -166,7 +166,7 @@ class Peers:
         presence, heard_s = self._heard[process_id]
         return presence.clock_ms + int((time_s - heard_s) * 1000)
 
-    def remove_silent(self) -> Iterator[bus_pb.Presence]:
+    def remove_silent(self) -> Iterator[pb.Presence]:
         """Remove processes whose heartbeats have timed out, and yield the last heartbeat of each.
 
         Call this every HEARTBEAT_INTERVAL_S. A late call means that this process was too busy to read heartbeats, so
@@ -199,12 +199,12 @@ class Processes:
         """Store a heartbeat."""
         self._heard[message.subject] = message.data, self._clock()
 
-    def list_known(self) -> list[bus_pb.Presence]:
+    def list_known(self) -> list[pb.Presence]:
         """Return the running and recently lost processes, sorted by role and name."""
         now_s = self._clock()
         processes = []
         for subject, (data, heard_s) in list(self._heard.items()):
-            presence = bus_pb.Presence.FromString(data)
+            presence = pb.Presence.FromString(data)
             keep_s = SILENCE_S if presence.draining else LOST_FOR_S
             if now_s - heard_s > keep_s:
                 del self._heard[subject]

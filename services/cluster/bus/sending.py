@@ -16,7 +16,7 @@ from prometheus_client.core import CounterMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from gig.v1 import bus_pb2 as bus_pb
+from gig.v1 import pb
 
 log = logging.getLogger(__name__)
 
@@ -57,7 +57,7 @@ MIN_CALLS_TO_GATHER = 4
 GATHER_S = 0.001
 
 
-F = TypeVar("F", bus_pb.EdgeFrame, bus_pb.WorkerFrame)
+F = TypeVar("F", pb.EdgeFrame, pb.WorkerFrame)
 
 
 @dataclass(slots=True)

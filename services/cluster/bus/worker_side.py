@@ -19,8 +19,7 @@ from nats.aio.subscription import Subscription
 from dispatcher.core.errors import DispatchError, MarketUnavailable, NotServed
 from dispatcher.core.roles import Role
 from dispatcher.languages import CODES, ENGLISH
-from gig.v1 import bus_pb2 as bus_pb
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.calls import errors
 from services.calls.bus import MarketEntry
 from services.calls.call import Call
@@ -46,7 +45,7 @@ MAX_RESPONSE_BYTES = 7 << 20
 class Send(Protocol):
     """Sends a frame to the edge that made an RPC. With ``may_delay``, the frame may be delayed for batching."""
 
-    def __call__(self, frame: bus_pb.WorkerFrame, *, may_delay: bool = False) -> None: ...
+    def __call__(self, frame: pb.WorkerFrame, *, may_delay: bool = False) -> None: ...
 
 
 @cache
@@ -55,7 +54,7 @@ def get_request_class(method: str) -> type[Message]:
     return EDGE_REQUESTS.get(method) or GetMessageClass(METHODS[method].input_type)
 
 
-def _parse_call(frame: bus_pb.EdgeFrame, request: Message) -> Call[Any]:
+def _parse_call(frame: pb.EdgeFrame, request: Message) -> Call[Any]:
     """Build a Call from an RPC's first frame. The caller's identity is trusted, because only edges may send frames."""
     seconds_left = frame.seconds_left if frame.HasField("seconds_left") else None
     caller = Caller(
@@ -73,31 +72,31 @@ def _parse_call(frame: bus_pb.EdgeFrame, request: Message) -> Call[Any]:
     )
 
 
-def build_error_frame(number: int, method: str, error: Exception) -> bus_pb.WorkerFrame:
+def build_error_frame(number: int, method: str, error: Exception) -> pb.WorkerFrame:
     """Build the final frame for a failed RPC."""
     if isinstance(error, MarketUnavailable) and error.reason in RETRYABLE_REASONS:
-        return bus_pb.WorkerFrame(number=number, kind=bus_pb.WORKER_FRAME_KIND_MOVED)
+        return pb.WorkerFrame(number=number, kind=pb.WORKER_FRAME_KIND_MOVED)
     return _build_status_frame(number, errors.failure_to_status(method, error))
 
 
-def _build_status_frame(number: int, status: status_pb2.Status) -> bus_pb.WorkerFrame:
-    return bus_pb.WorkerFrame(number=number, kind=bus_pb.WORKER_FRAME_KIND_FAILURE, body=status.SerializeToString())
+def _build_status_frame(number: int, status: status_pb2.Status) -> pb.WorkerFrame:
+    return pb.WorkerFrame(number=number, kind=pb.WORKER_FRAME_KIND_FAILURE, body=status.SerializeToString())
 
 
-def _is_in_time(frame: bus_pb.EdgeFrame) -> bool:
+def _is_in_time(frame: pb.EdgeFrame) -> bool:
     """Return whether a unary RPC may still start. A deadline far in the future refers to another worker's clock."""
     return not frame.begin_by_ms or 0 < (frame.begin_by_ms - read_clock_ms()) / 1000 < 2 * MAX_TRANSIT_S
 
 
-def _report_begin(frame: bus_pb.EdgeFrame, send: Send) -> None:
+def _report_begin(frame: pb.EdgeFrame, send: Send) -> None:
     if frame.report_begin:
-        send(bus_pb.WorkerFrame(number=frame.number, kind=bus_pb.WORKER_FRAME_KIND_BEGUN), may_delay=True)
+        send(pb.WorkerFrame(number=frame.number, kind=pb.WORKER_FRAME_KIND_BEGUN), may_delay=True)
 
 
-async def carry_out(market_calls: MarketCalls, frame: bus_pb.EdgeFrame, send: Send) -> None:
+async def carry_out(market_calls: MarketCalls, frame: pb.EdgeFrame, send: Send) -> None:
     """Execute a unary RPC, unless it arrived after its start deadline."""
     if not _is_in_time(frame):
-        send(bus_pb.WorkerFrame(number=frame.number, kind=bus_pb.WORKER_FRAME_KIND_MOVED))
+        send(pb.WorkerFrame(number=frame.number, kind=pb.WORKER_FRAME_KIND_MOVED))
         return
 
     _report_begin(frame, send)
@@ -109,20 +108,20 @@ async def carry_out(market_calls: MarketCalls, frame: bus_pb.EdgeFrame, send: Se
     except Exception as error:  # every error must be reported to the edge
         send(build_error_frame(frame.number, frame.method, error))
     else:
-        send(bus_pb.WorkerFrame(number=frame.number, kind=bus_pb.WORKER_FRAME_KIND_ANSWER, body=response))
+        send(pb.WorkerFrame(number=frame.number, kind=pb.WORKER_FRAME_KIND_ANSWER, body=response))
 
 
 class IncomingStream:
     """A server-streaming RPC. The worker sends responses only while it has flow control credit from the edge."""
 
-    def __init__(self, market_calls: MarketCalls, frame: bus_pb.EdgeFrame, send: Send) -> None:
+    def __init__(self, market_calls: MarketCalls, frame: pb.EdgeFrame, send: Send) -> None:
         self._market_calls = market_calls
         self._frame = frame
         self._send = send
         self._credit = asyncio.Semaphore(WINDOW)
 
-    def receive(self, frame: bus_pb.EdgeFrame) -> None:
-        if frame.kind == bus_pb.EDGE_FRAME_KIND_CREDIT:
+    def receive(self, frame: pb.EdgeFrame) -> None:
+        if frame.kind == pb.EDGE_FRAME_KIND_CREDIT:
             for _ in range(WINDOW // 2):
                 self._credit.release()
 
@@ -138,34 +137,34 @@ class IncomingStream:
                 async for response in responses:
                     await self._credit.acquire()
                     order += 1
-                    kind = bus_pb.WORKER_FRAME_KIND_ANSWER
-                    self._send(bus_pb.WorkerFrame(number=frame.number, kind=kind, order=order, body=response))
+                    kind = pb.WORKER_FRAME_KIND_ANSWER
+                    self._send(pb.WorkerFrame(number=frame.number, kind=kind, order=order, body=response))
         except Exception as error:  # every error must be reported to the edge
             self._send(build_error_frame(frame.number, frame.method, error))
         else:
-            self._send(bus_pb.WorkerFrame(number=frame.number, kind=bus_pb.WORKER_FRAME_KIND_END, order=order))
+            self._send(pb.WorkerFrame(number=frame.number, kind=pb.WORKER_FRAME_KIND_END, order=order))
 
 
 class IncomingConnection:
     """A courier's stream. Implements services.calls.worker.Outbox on the worker."""
 
-    def __init__(self, market_calls: MarketCalls, frame: bus_pb.EdgeFrame, send: Send) -> None:
+    def __init__(self, market_calls: MarketCalls, frame: pb.EdgeFrame, send: Send) -> None:
         self._market_calls = market_calls
         self._frame = frame
         self._send = send
         # None ends the stream.
-        self._frames: asyncio.Queue[bus_pb.EdgeFrame | None] = asyncio.Queue()
+        self._frames: asyncio.Queue[pb.EdgeFrame | None] = asyncio.Queue()
         self._sent_count = 0
         self._ended = False
 
-    def receive(self, frame: bus_pb.EdgeFrame) -> None:
+    def receive(self, frame: pb.EdgeFrame) -> None:
         self._frames.put_nowait(frame)
 
     async def run(self) -> None:
         """Process the messages from the courier's app in order. Cancel the task to close the stream."""
         connection = None
         try:
-            hello = courier_pb.ConnectRequest.FromString(self._frame.body).hello
+            hello = pb.ConnectRequest.FromString(self._frame.body).hello
             connection = self._market_calls.connect(_parse_call(self._frame, hello), self)
             await connection.welcome()
             await self._carry_out(connection)
@@ -182,22 +181,22 @@ class IncomingConnection:
             if frame.order != expected_order:
                 raise NotServed("")  # a frame is missing, so make the edge reopen the stream
 
-            if frame.kind == bus_pb.EDGE_FRAME_KIND_MESSAGE:
-                await connection.handle(courier_pb.ConnectRequest.FromString(frame.body))
-            elif frame.kind == bus_pb.EDGE_FRAME_KIND_REFUSE:
-                refusal = courier_pb.Refusal.FromString(frame.body)
+            if frame.kind == pb.EDGE_FRAME_KIND_MESSAGE:
+                await connection.handle(pb.ConnectRequest.FromString(frame.body))
+            elif frame.kind == pb.EDGE_FRAME_KIND_REFUSE:
+                refusal = pb.Refusal.FromString(frame.body)
                 connection.refuse(refusal.number, refusal.status)
             else:
                 connection.finish()
 
-    def send(self, message: courier_pb.ConnectResponse) -> None:
+    def send(self, message: pb.ConnectResponse) -> None:
         if self._ended:
             return
 
         self._sent_count += 1
-        frame = bus_pb.WorkerFrame(
+        frame = pb.WorkerFrame(
             number=self._frame.number,
-            kind=bus_pb.WORKER_FRAME_KIND_ANSWER,
+            kind=pb.WORKER_FRAME_KIND_ANSWER,
             order=self._sent_count,
             body=message.SerializeToString(),
         )
@@ -206,11 +205,11 @@ class IncomingConnection:
     def end(self, reason: DispatchError | errors.FailedCall | None = None) -> None:
         number = self._frame.number
         if reason is None:
-            self._finish(bus_pb.WorkerFrame(number=number, kind=bus_pb.WORKER_FRAME_KIND_END, order=self._sent_count))
+            self._finish(pb.WorkerFrame(number=number, kind=pb.WORKER_FRAME_KIND_END, order=self._sent_count))
         else:
             self._finish(build_error_frame(number, self._frame.method, reason))
 
-    def _finish(self, frame: bus_pb.WorkerFrame) -> None:
+    def _finish(self, frame: pb.WorkerFrame) -> None:
         """Send the stream's final frame, and stop processing messages."""
         if not self._ended:
             self._ended = True
@@ -246,9 +245,9 @@ class WorkerSide:
         self._heartbeat = heartbeat
         worker_id = heartbeat.presence.process_id
         self._worker_id = worker_id
-        self._sender = Sender[bus_pb.WorkerFrame](
+        self._sender = Sender[pb.WorkerFrame](
             connection,
-            lambda frames: bus_pb.WorkerFrames(worker_id=worker_id, frames=frames),
+            lambda frames: pb.WorkerFrames(worker_id=worker_id, frames=frames),
             lambda: len(self._tasks) - len(self._streams),
         )
 
@@ -281,12 +280,12 @@ class WorkerSide:
                 await subscription.unsubscribe()
             raise
 
-        self._heartbeat.set_market(entry.market_id, bus_pb.MARKET_STATE_SERVING, entry.epoch)
+        self._heartbeat.set_market(entry.market_id, pb.MARKET_STATE_SERVING, entry.epoch)
         return MarketOnBus(self, entry.market_id, subscription)
 
     async def end(self, market_id: str, subscription: Subscription) -> None:
         """Stop receiving a market's RPCs, and let the edges resume its streams on the next worker."""
-        self._heartbeat.set_market(market_id, bus_pb.MARKET_STATE_MOVING)
+        self._heartbeat.set_market(market_id, pb.MARKET_STATE_MOVING)
         await subscription.drain()  # requests that have already arrived still get a response
         await flush_all(self._connection)  # from now on, NATS reports "no responders" to the edges
         self._move([key for key in self._find_calls(market_id) if key in self._streams])
@@ -294,7 +293,7 @@ class WorkerSide:
 
     async def give_up(self, market_id: str, subscription: Subscription) -> None:
         """Stop serving a market, and let the edges retry all of its RPCs on the next worker."""
-        self._heartbeat.set_market(market_id, bus_pb.MARKET_STATE_GIVEN_UP)
+        self._heartbeat.set_market(market_id, pb.MARKET_STATE_GIVEN_UP)
         self._move(self._find_calls(market_id))
         with suppress(nats.errors.Error):  # a closed connection has already dropped its subscriptions
             await subscription.unsubscribe()
@@ -305,24 +304,24 @@ class WorkerSide:
             self._end_calls(presence.process_id)
 
     async def _on_edge_heartbeat(self, message: Msg) -> None:
-        presence = bus_pb.Presence.FromString(message.data)
+        presence = pb.Presence.FromString(message.data)
         previous = self.edges.add(presence)
         if previous is not None and previous.start_time != presence.start_time:
             self._end_calls(presence.process_id)  # the edge has restarted
 
     async def _receive(self, market_id: str, market_calls: MarketCalls, message: Msg) -> None:
-        batch = bus_pb.EdgeFrames.FromString(message.data)
+        batch = pb.EdgeFrames.FromString(message.data)
         for frame in batch.frames:
             if (batch.edge_id, frame.number) in self._cancelled:
                 continue
 
             send = partial(self._send, batch.edge_id)
-            if frame.kind == bus_pb.EDGE_FRAME_KIND_REQUEST:
+            if frame.kind == pb.EDGE_FRAME_KIND_REQUEST:
                 self._start(market_id, batch.edge_id, frame, carry_out(market_calls, frame, send))
                 continue
 
             stream: IncomingStream | IncomingConnection
-            if frame.kind == bus_pb.EDGE_FRAME_KIND_STREAM:
+            if frame.kind == pb.EDGE_FRAME_KIND_STREAM:
                 stream = IncomingStream(market_calls, frame, send)
             else:
                 stream = IncomingConnection(market_calls, frame, send)
@@ -331,14 +330,14 @@ class WorkerSide:
 
     async def _receive_further(self, message: Msg) -> None:
         """Route follow-up frames to their open RPCs. If an RPC is unknown to this worker, the edge must retry it."""
-        batch = bus_pb.EdgeFrames.FromString(message.data)
+        batch = pb.EdgeFrames.FromString(message.data)
         for frame in batch.frames:
             key = batch.edge_id, frame.number
-            if frame.kind == bus_pb.EDGE_FRAME_KIND_CHECK and key in self._tasks:
+            if frame.kind == pb.EDGE_FRAME_KIND_CHECK and key in self._tasks:
                 _report_begin(frame, partial(self._send, batch.edge_id))
                 continue
 
-            if frame.kind == bus_pb.EDGE_FRAME_KIND_CANCEL:
+            if frame.kind == pb.EDGE_FRAME_KIND_CANCEL:
                 if key in self._tasks:
                     _, task = self._tasks[key]
                     task.cancel()
@@ -348,9 +347,9 @@ class WorkerSide:
             elif key in self._streams:
                 self._streams[key].receive(frame)
             else:
-                self._send(batch.edge_id, bus_pb.WorkerFrame(number=frame.number, kind=bus_pb.WORKER_FRAME_KIND_MOVED))
+                self._send(batch.edge_id, pb.WorkerFrame(number=frame.number, kind=pb.WORKER_FRAME_KIND_MOVED))
 
-    def _start(self, market_id: str, edge_id: str, frame: bus_pb.EdgeFrame, work: Coroutine[Any, Any, None]) -> None:
+    def _start(self, market_id: str, edge_id: str, frame: pb.EdgeFrame, work: Coroutine[Any, Any, None]) -> None:
         key = edge_id, frame.number
         task = asyncio.create_task(work)
         self._tasks[key] = market_id, task
@@ -366,7 +365,7 @@ class WorkerSide:
     def _move(self, keys: list[Key]) -> None:
         """Abort RPCs with a MOVED frame, so that their edges retry them on the next worker."""
         for edge_id, number in keys:
-            self._send(edge_id, bus_pb.WorkerFrame(number=number, kind=bus_pb.WORKER_FRAME_KIND_MOVED))
+            self._send(edge_id, pb.WorkerFrame(number=number, kind=pb.WORKER_FRAME_KIND_MOVED))
             _, task = self._tasks[edge_id, number]
             task.cancel()
 
@@ -374,5 +373,5 @@ class WorkerSide:
         """Abort the RPCs from an edge that appears to be lost. If it is still running, it will retry them."""
         self._move([key for key in self._tasks if key[0] == edge_id])
 
-    def _send(self, edge_id: str, frame: bus_pb.WorkerFrame, *, may_delay: bool = False) -> None:
+    def _send(self, edge_id: str, frame: pb.WorkerFrame, *, may_delay: bool = False) -> None:
         self._sender.add(subjects.responses(edge_id), frame, may_delay=may_delay)

@@ -18,16 +18,14 @@ from dispatcher.core.errors import DispatchError, MarketUnavailable, Unauthentic
 from dispatcher.core.ids import parse_link_job_id, parse_market_id
 from dispatcher.core.roles import Role
 from dispatcher.market.people.devices import build_invalid_code_error, build_signed_out_error
-from gig.v1 import access_service_pb2 as access_pb
-from gig.v1.bus_pb2 import SessionRequest, SessionResponse
-from gig.v1.job_service_pb2 import GetTrackingLinkResponse
+from gig.v1 import pb
 from services.calls.access import PRIVILEGED
 from services.calls.caller import ALL_MARKETS, EDGE, Caller
 from services.calls.device_tokens import CODE, KEY_PREFIXES, is_genuine, parse_device_id
 from services.calls.errors import FailedCall
 
 # Forwards a request to a market. Raises KeyError if the market is unknown.
-Ask = Callable[[str, SessionRequest, Caller], Awaitable[SessionResponse]]
+Ask = Callable[[str, pb.SessionRequest, Caller], Awaitable[pb.SessionResponse]]
 # How long a market's sign-out status or key is considered fresh, in wall-clock seconds.
 FRESH_S = 2.0
 MAX_CACHED = 100_000
@@ -68,7 +66,7 @@ class Devices:
 
         caller = self._callers.get(token)
         if caller is None:
-            _, caller = await self._fetch_session(token, SessionRequest(identify=token))
+            _, caller = await self._fetch_session(token, pb.SessionRequest(identify=token))
 
         if caller.seconds_left() <= 0:
             raise Unauthenticated("TOKEN_EXPIRED", "the token has expired: renew it with POST /session/token")
@@ -76,13 +74,13 @@ class Devices:
 
     async def identify_invitee(self, code: str) -> Caller:
         """Return the caller for an invitation code without redeeming it. Raises the same errors as ``verify_token``."""
-        _, caller = await self._fetch_session(code, SessionRequest(identify=code))
+        _, caller = await self._fetch_session(code, pb.SessionRequest(identify=code))
         return caller
 
     async def fetch_name(self, caller: Caller) -> str:
         """Return the caller's profile name in their first market, or an empty string. Raises Unauthenticated."""
         for market_id in sorted(self._list_markets(caller))[:1]:
-            return (await self._ask(market_id, SessionRequest(check_caller=True), caller)).display_name
+            return (await self._ask(market_id, pb.SessionRequest(check_caller=True), caller)).display_name
         return ""
 
     def is_same_person(self, first: Caller, second: Caller) -> bool:
@@ -94,7 +92,7 @@ class Devices:
         """Exchange a token or invitation code for a new token and caller. See ``verify_token`` for the errors."""
         # Codes are single-use. This idempotency key lets the edge, and only the edge, retry the request.
         attempt = secrets.token_hex(16) if token.startswith(CODE) else ""
-        return await self._fetch_session(token, SessionRequest(renew=token, attempt=attempt))
+        return await self._fetch_session(token, pb.SessionRequest(renew=token, attempt=attempt))
 
     async def check(self, market_id: str, caller: Caller, *, ask_again: bool = False) -> None:
         """Raise Unauthenticated if a market has signed the caller out. During an outage, use the cached response.
@@ -116,7 +114,7 @@ class Devices:
         if ask_again or now_s >= asked_s + FRESH_S:
             try:
                 async with asyncio.timeout(FRESH_S):
-                    await self._ask(market_id, SessionRequest(check_caller=True), caller)
+                    await self._ask(market_id, pb.SessionRequest(check_caller=True), caller)
                 is_signed_out = False
             except Unauthenticated:
                 is_signed_out = True
@@ -141,12 +139,12 @@ class Devices:
 
         async def leave(market_id: str) -> None:
             with suppress(DispatchError, FailedCall):
-                await self._ask(market_id, SessionRequest(sign_out=True), caller)
+                await self._ask(market_id, pb.SessionRequest(sign_out=True), caller)
             self._sign_out_checks.pop((market_id, caller), None)
 
         await asyncio.gather(*map(leave, self._list_markets(caller)))
 
-    async def _ask(self, market_id: str, request: SessionRequest, caller: Caller) -> SessionResponse:
+    async def _ask(self, market_id: str, request: pb.SessionRequest, caller: Caller) -> pb.SessionResponse:
         """Send a request to a market, converting a remote worker's UNAUTHENTICATED status back to an exception."""
         try:
             return await self._ask_market(market_id, request, caller)
@@ -165,7 +163,7 @@ class Devices:
 
     def add_invitation_link(self, encoded: bytes) -> bytes:
         """Add the link and QR code to an InvitePersonResponse. The code follows `#`, so link previews never send it."""
-        response = access_pb.InvitePersonResponse.FromString(encoded)
+        response = pb.InvitePersonResponse.FromString(encoded)
         roles = response.invitation.roles
         page = ""
         if PRIVILEGED.isdisjoint(roles):
@@ -177,12 +175,12 @@ class Devices:
 
     def add_tracking_page(self, encoded: bytes) -> bytes:
         """Expand the secret in a GetTrackingLinkResponse into the full URL of the tracking page."""
-        secret = GetTrackingLinkResponse.FromString(encoded).link
+        secret = pb.GetTrackingLinkResponse.FromString(encoded).link
         market = urlencode({"market": parse_market_id(parse_link_job_id(secret))})
         query = f"?{market}" if len(list(self._markets())) > 1 else ""  # needed for the page's map
-        return GetTrackingLinkResponse(link=f"{self.url}/track{query}#{secret}").SerializeToString()
+        return pb.GetTrackingLinkResponse(link=f"{self.url}/track{query}#{secret}").SerializeToString()
 
-    async def _fetch_session(self, token: str, request: SessionRequest) -> tuple[str, Caller]:
+    async def _fetch_session(self, token: str, request: pb.SessionRequest) -> tuple[str, Caller]:
         device_id = parse_device_id(token)
         market_id = parse_market_id(device_id)
         if not market_id or not await self._is_genuine(market_id, token):
@@ -224,7 +222,7 @@ class Devices:
             self._key_asked_s[market_id] = time.monotonic()
 
         try:
-            response = await self._ask(market_id, SessionRequest(check_key=True), EDGE)
+            response = await self._ask(market_id, pb.SessionRequest(check_key=True), EDGE)
             self._keys[market_id] = response.check_key
         except KeyError:
             return False

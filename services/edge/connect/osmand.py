@@ -20,7 +20,7 @@ from google.rpc import code_pb2
 
 from dispatcher.core.errors import InvalidField, Unauthenticated
 from dispatcher.core.times import timestamp
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.calls.caller import ME
 from services.calls.device_tokens import TRACKER_KEY
 from services.calls.methods import METHOD_TABLE
@@ -83,7 +83,7 @@ class Trackers:
 
 def read(
     query: dict[str, str], _kind: type[Message], body: bytes, _on_unknown: object = None
-) -> courier_pb.ReportLocationsRequest:
+) -> pb.ReportLocationsRequest:
     """Parse a fix and its accuracy from a query string, form or JSON, ignoring other values. Raises InvalidField."""
     try:
         if body.lstrip().startswith(b"{"):
@@ -97,14 +97,14 @@ def read(
             longitude = values["lon"]
             accuracy = values.get("accuracy")
 
-        batch = courier_pb.LocationBatch(
+        batch = pb.LocationBatch(
             latitudes=[float(latitude)], longitudes=[float(longitude)], start_time=_parse_time(values["timestamp"])
         )
         batch.accuracies_metres.append(_parse_accuracy(accuracy, values.get("valid")))
     except (LookupError, TypeError, ValueError, OverflowError, RecursionError):
         raise InvalidField("location", "requires lat, lon and timestamp (in JSON: coords and timestamp)") from None
 
-    return courier_pb.ReportLocationsRequest(courier_id=ME, locations=batch)
+    return pb.ReportLocationsRequest(courier_id=ME, locations=batch)
 
 
 def _parse_accuracy(accuracy: Any, valid: Any) -> float:

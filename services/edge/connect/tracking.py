@@ -9,7 +9,7 @@ from aiohttp import hdrs, web
 from dispatcher.core.errors import NotFound
 from dispatcher.core.ids import parse_link_job_id, parse_market_id
 from dispatcher.languages import choose_language_code
-from gig.v1 import tracking_pb2 as tracking_pb
+from gig.v1 import pb
 from services.edge.admit import InvalidRequest, validate_to_status
 from services.edge.connect.encodings import UNARY, choose_encoding
 from services.edge.http.requests import read_body
@@ -31,7 +31,7 @@ async def track(router: Router, request: web.Request) -> web.Response:
     """Serve POST /track/job. The market verifies the link's secret."""
     encoding = choose_encoding(request, UNARY)
     body = await read_body(request, MAX_BODY_BYTES)
-    message: Any = encoding.read(tracking_pb.TrackingRequest, body, lambda _unknown_field: None)
+    message: Any = encoding.read(pb.TrackingRequest, body, lambda _unknown_field: None)
     if (status := validate_to_status(message)) is not None:
         raise InvalidRequest(status)
 
@@ -40,4 +40,4 @@ async def track(router: Router, request: web.Request) -> web.Response:
     tracking = await router.track(market_id, message, language)
 
     headers = {hdrs.CONTENT_TYPE: request.content_type, hdrs.CACHE_CONTROL: "no-store"}
-    return web.Response(body=encoding.write(tracking_pb.Tracking, tracking), headers=headers)
+    return web.Response(body=encoding.write(pb.Tracking, tracking), headers=headers)

@@ -18,7 +18,7 @@ from dispatcher.core.errors import InvalidField, NotAllowed, NotFound, NotServed
 from dispatcher.core.formatting import shorten_for_error
 from dispatcher.core.ids import parse_market_id
 from geo.travel.models import great_circle_m
-from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import pb
 from services.calls.bus import MarketEntry
 from services.calls.call import Call
 from services.calls.caller import ALL_MARKETS, MARKET, Caller
@@ -27,9 +27,9 @@ from services.calls.caller import ALL_MARKETS, MARKET, Caller
 RECORD_IDS = ("job_id", "series_id", "quote_id", "offer_id", "decision_id", "review_id", "nudge_id")
 # The position field that determines the market, for requests without a job.
 POSITIONS = {
-    job_service_pb.GetAvailabilityRequest: "pickup",
-    job_service_pb.SearchAddressesRequest: "near",
-    job_service_pb.ReverseGeocodeRequest: "position",
+    pb.GetAvailabilityRequest: "pickup",
+    pb.SearchAddressesRequest: "near",
+    pb.ReverseGeocodeRequest: "position",
 }
 # The maximum number of markets listed in an error message.
 MAX_LISTED_MARKETS = 5

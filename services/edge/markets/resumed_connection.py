@@ -10,7 +10,7 @@ from google.rpc import status_pb2
 
 from dispatcher.core.errors import DispatchError, NotServed
 from dispatcher.core.messages import copy_message
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.calls.bus import Bus
 from services.calls.call import Call
 from services.calls.errors import FailedCall
@@ -25,7 +25,7 @@ MAX_WAIT_S = 30.0
 FIRST_RETRY_S = 0.05
 MAX_RETRY_S = 2.0
 # A message from the app, or a Refusal standing in for one that the edge rejected.
-SentMessage = courier_pb.ConnectRequest | courier_pb.Refusal
+SentMessage = pb.ConnectRequest | pb.Refusal
 
 
 class ResumedConnection:
@@ -35,7 +35,7 @@ class ResumedConnection:
     """
 
     def __init__(
-        self, bus: Bus, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox, resuming: asyncio.Semaphore
+        self, bus: Bus, market_id: str, call: Call[pb.Hello], outbox: Outbox, resuming: asyncio.Semaphore
     ) -> None:
         self._bus = bus
         self._resuming = resuming
@@ -63,7 +63,7 @@ class ResumedConnection:
     async def welcome(self) -> None:
         await self._connection.welcome()
 
-    async def handle(self, message: courier_pb.ConnectRequest) -> None:
+    async def handle(self, message: pb.ConnectRequest) -> None:
         while len(self._unacknowledged) >= MAX_UNACKNOWLEDGED:
             self._acknowledged = asyncio.Event()
             await self._acknowledged.wait()
@@ -73,7 +73,7 @@ class ResumedConnection:
             await self._connection.handle(message)
 
     def refuse(self, number: int, status: status_pb2.Status) -> None:
-        self._unacknowledged.append(courier_pb.Refusal(number=number, status=status))
+        self._unacknowledged.append(pb.Refusal(number=number, status=status))
         if self._resume_task is None:
             self._connection.refuse(number, status)
 
@@ -90,7 +90,7 @@ class ResumedConnection:
 
     # --- from the worker to the edge
 
-    def send(self, message: courier_pb.ConnectResponse) -> None:
+    def send(self, message: pb.ConnectResponse) -> None:
         self._last_received = max(self._last_received, message.number)
 
         if message.HasField("ack"):
@@ -140,7 +140,7 @@ class ResumedConnection:
 
         self._outbox.end(NotServed(self._market_id))
 
-    def _build_next_hello(self) -> Call[courier_pb.Hello]:
+    def _build_next_hello(self) -> Call[pb.Hello]:
         """Build a hello that resumes the session after the last message the app received."""
         hello = copy_message(self._call.request)
         hello.resume_token = self._token
@@ -151,7 +151,7 @@ class ResumedConnection:
     async def _send_again(self) -> None:
         """Resend the messages that the previous worker did not acknowledge."""
         for message in tuple(self._unacknowledged):
-            if isinstance(message, courier_pb.Refusal):
+            if isinstance(message, pb.Refusal):
                 self._connection.refuse(message.number, message.status)
             else:
                 await self._connection.handle(message)
@@ -159,12 +159,12 @@ class ResumedConnection:
         if self._finished:
             self._connection.finish()
 
-    def _send_state(self, welcome: courier_pb.Welcome) -> None:
+    def _send_state(self, welcome: pb.Welcome) -> None:
         """Send the state in a welcome as ordinary updates, because an earlier worker has already welcomed the app."""
         if welcome.courier.courier_id:
-            self._outbox.send(courier_pb.ConnectResponse(courier=welcome.courier))
+            self._outbox.send(pb.ConnectResponse(courier=welcome.courier))
         for job in welcome.jobs:
-            self._outbox.send(courier_pb.ConnectResponse(job=job))
+            self._outbox.send(pb.ConnectResponse(job=job))
 
     def _forget(self, number: int) -> None:
         """Drop the buffered messages up to and including ``number``, which have been acknowledged."""

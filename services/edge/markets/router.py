@@ -10,9 +10,7 @@ from time import monotonic
 from typing import Any
 
 from dispatcher.core.errors import DispatchError, InvalidField, NotAllowed, NotFound, NotServed
-from gig.v1 import bus_pb2 as bus_pb
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1.tracking_pb2 import TrackingRequest
+from gig.v1 import pb
 from services.calls.bus import Bus
 from services.calls.call import MAX_WAIT_S, Call
 from services.calls.caller import EDGE, Caller
@@ -95,7 +93,7 @@ class Router:
             await self._wait_for_worker(market_id, call, retry_s)
             retry_s = min(2 * retry_s, MAX_RETRY_S)
 
-    def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> ResumedConnection:
+    def connect(self, call: Call[pb.Hello], outbox: Outbox) -> ResumedConnection:
         """Open a courier's stream, which resumes automatically if the market moves to another worker.
 
         Raise NotServed if this edge has not discovered the market yet, so that the app reconnects.
@@ -111,7 +109,7 @@ class Router:
         return sorted(markets)
 
     @property
-    def processes(self) -> Sequence[bus_pb.Presence]:
+    def processes(self) -> Sequence[pb.Presence]:
         """Return the cluster's processes, or an empty sequence on a standalone server."""
         return self._bus.processes
 
@@ -142,7 +140,7 @@ class Router:
         except (NotAllowed, NotFound) as error:
             raise self._to_routing_error(error, market_id, viewer) from None
 
-    async def track(self, market_id: str, request: TrackingRequest, language: str) -> bytes:
+    async def track(self, market_id: str, request: pb.TrackingRequest, language: str) -> bytes:
         """Return a link's encoded Tracking, or raise NotFound. ``market_id`` comes from ``choose_page_market``."""
         return await self._bus.request(market_id, Call(TRACK, EDGE, request, language=language))
 
@@ -154,9 +152,7 @@ class Router:
             return error
         return NotServed(market_id)
 
-    async def ask_about_session(
-        self, market_id: str, request: bus_pb.SessionRequest, caller: Caller
-    ) -> bus_pb.SessionResponse:
+    async def ask_about_session(self, market_id: str, request: pb.SessionRequest, caller: Caller) -> pb.SessionResponse:
         """Query a market about a token's session, waiting for a worker if needed. Unknown markets raise KeyError."""
 
         def route(_call: Call[Any]) -> str:
@@ -164,7 +160,7 @@ class Router:
                 return market_id
             raise KeyError(market_id) if self._bus.directory.settled else NotServed(market_id)
 
-        return bus_pb.SessionResponse.FromString(await self._request(Call(SESSION, caller, request), route))
+        return pb.SessionResponse.FromString(await self._request(Call(SESSION, caller, request), route))
 
     def _route(self, call: Call[Any]) -> str:
         """Choose the market for a request and count the request in the metrics.

@@ -16,8 +16,7 @@ from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.timeline.jobs import describe_reports
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.parameters import position_limit_us
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1.events_pb2 import StopReport, StopReported
+from gig.v1 import pb
 from services.runtime.steps import Steps
 from services.worker.attention.sources import (
     MAX_LATE_JOBS,
@@ -42,47 +41,47 @@ from services.worker.host.market_runtime import MarketRuntime
 
 # --- Items
 
-QUARANTINED = oversight_pb.ATTENTION_KIND_QUARANTINED
-STUCK_JOB = oversight_pb.ATTENTION_KIND_STUCK_JOB
-LOST_CONTACT = oversight_pb.ATTENTION_KIND_LOST_CONTACT
-STALE_POSITION = oversight_pb.ATTENTION_KIND_STALE_POSITION
+QUARANTINED = pb.ATTENTION_KIND_QUARANTINED
+STUCK_JOB = pb.ATTENTION_KIND_STUCK_JOB
+LOST_CONTACT = pb.ATTENTION_KIND_LOST_CONTACT
+STALE_POSITION = pb.ATTENTION_KIND_STALE_POSITION
 # Maximum number of stale positions to list. The metric still counts all of them.
 MAX_STALE_POSITIONS = 1_000
 SENTENCES = {
-    oversight_pb.ATTENTION_KIND_GOODS_KEPT: (
+    pb.ATTENTION_KIND_GOODS_KEPT: (
         "{jobs}: {courier}'s shift ended before delivery. It will resume next shift unless you arrange a handover."
     ),
-    oversight_pb.ATTENTION_KIND_NOT_DELIVERED: "{jobs}: {courier} couldn't deliver. Decide what to do with the goods.",
-    oversight_pb.ATTENTION_KIND_FAILED_RIDE: (
+    pb.ATTENTION_KIND_NOT_DELIVERED: "{jobs}: {courier} couldn't deliver. Decide what to do with the goods.",
+    pb.ATTENTION_KIND_FAILED_RIDE: (
         "{jobs}: {courier} ended the ride early, and their pay exceeds the fare. Check if the rider should be charged."
     ),
-    oversight_pb.ATTENTION_KIND_NOBODY_THERE: "{jobs}: {courier} found nobody there. Call the recipient and follow up.",
-    oversight_pb.ATTENTION_KIND_HANDED_BACK: (
+    pb.ATTENTION_KIND_NOBODY_THERE: "{jobs}: {courier} found nobody there. Call the recipient and follow up.",
+    pb.ATTENTION_KIND_HANDED_BACK: (
         "{jobs}: handed back by {courier}. Assign a courier or wait for an automatic match."
     ),
-    oversight_pb.ATTENTION_KIND_UNSERVED_BOOKING: (
+    pb.ATTENTION_KIND_UNSERVED_BOOKING: (
         "{jobs}: the pickup is due and no courier has accepted the booking. Assign one or let the client know."
     ),
-    oversight_pb.ATTENTION_KIND_EXPIRED_BOOKING: "{jobs}: the booking expired without a courier. Call the client.",
-    oversight_pb.ATTENTION_KIND_NO_VEHICLE: (
+    pb.ATTENTION_KIND_EXPIRED_BOOKING: "{jobs}: the booking expired without a courier. Call the client.",
+    pb.ATTENTION_KIND_NO_VEHICLE: (
         "{jobs}: no one online has a suitable vehicle. Ask a courier who does to go online, or reserve it for them."
     ),
-    oversight_pb.ATTENTION_KIND_PLANNED_LATE: (
+    pb.ATTENTION_KIND_PLANNED_LATE: (
         "{jobs}: no online courier can arrive on time. Ask another courier to go online or let the client know."
     ),
-    oversight_pb.ATTENTION_KIND_LATE_PICKUP: (
+    pb.ATTENTION_KIND_LATE_PICKUP: (
         "{jobs}: {courier} is late for the pickup, so the client can cancel for free. Call the courier or reassign it."
     ),
-    oversight_pb.ATTENTION_KIND_COURIER_WAITS: (
+    pb.ATTENTION_KIND_COURIER_WAITS: (
         "{jobs}: {courier} is waiting at a stop. Call the courier or the contact at the stop."
     ),
-    oversight_pb.ATTENTION_KIND_AWAITS_COURIER: (
+    pb.ATTENTION_KIND_AWAITS_COURIER: (
         "{jobs}: {courier} hasn't started yet. Ask them to open the app and go online, or choose another courier."
     ),
 }
 
 
-def find_people_concerned(sources: OverviewSources, items: Iterable[oversight_pb.AttentionItem]) -> Iterator[str]:
+def find_people_concerned(sources: OverviewSources, items: Iterable[pb.AttentionItem]) -> Iterator[str]:
     """Yield the IDs of the people involved in the items, either directly or through a job or review."""
     market = sources.runtime.market
     people = {incident.describe(market)[0] for incident in _list_incidents(sources) if incident.item.names_people()}
@@ -97,7 +96,7 @@ def find_people_concerned(sources: OverviewSources, items: Iterable[oversight_pb
             yield from (job.client_id, job.courier_id)
         elif review is not None:
             yield from (review.subject_id, review.claimed_by)
-        elif item.kind in (STALE_POSITION, oversight_pb.ATTENTION_KIND_POSTPONED_ERASURE) or item.subject in people:
+        elif item.kind in (STALE_POSITION, pb.ATTENTION_KIND_POSTPONED_ERASURE) or item.subject in people:
             yield item.subject
 
 
@@ -108,25 +107,25 @@ def count_items(sources: OverviewSources) -> dict[str, int]:
     """
     items, late_pickups, late_jobs = _find_problems(sources)
     by_kind: Counter[int] = Counter(item.kind for item in items)
-    by_kind[oversight_pb.ATTENTION_KIND_LATE_PICKUP] = len(late_pickups)
-    by_kind[oversight_pb.ATTENTION_KIND_LATE_JOB] = len(late_jobs)
+    by_kind[pb.ATTENTION_KIND_LATE_PICKUP] = len(late_pickups)
+    by_kind[pb.ATTENTION_KIND_LATE_JOB] = len(late_jobs)
     by_kind[STALE_POSITION] = len(sources.runtime.positions.find_old_positions(sources.runtime.clock.now()))
-    return {name: by_kind[kind] for kind, name in value_names(oversight_pb.AttentionKind).items() if kind}
+    return {name: by_kind[kind] for kind, name in value_names(pb.AttentionKind).items() if kind}
 
 
-def find_rare_items(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
+def find_rare_items(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield all items except Prometheus alerts and stale positions, which can be numerous after a restart."""
     market = sources.runtime.market
     items, late_pickups, late_jobs = _find_problems(sources)
     yield from items
     for job_id, since_us in late_pickups.items():
         courier_id = queries.job(market, job_id).courier_id
-        yield _build_jobs_item(market, oversight_pb.ATTENTION_KIND_LATE_PICKUP, [job_id], courier_id, since_us)
+        yield _build_jobs_item(market, pb.ATTENTION_KIND_LATE_PICKUP, [job_id], courier_id, since_us)
     for job_id, promised_us in late_jobs.items():
         yield build_late_job_item(sources.runtime, job_id, promised_us)
 
 
-def _find_problems(sources: OverviewSources) -> tuple[list[oversight_pb.AttentionItem], dict[str, int], dict[str, int]]:
+def _find_problems(sources: OverviewSources) -> tuple[list[pb.AttentionItem], dict[str, int], dict[str, int]]:
     """Return most items, followed by the late pickups and the late jobs, which map job IDs to when they became late.
 
     A large market has thousands of those two, so their items are built only for a reader, not for a scrape.
@@ -169,14 +168,14 @@ def _find_problems(sources: OverviewSources) -> tuple[list[oversight_pb.Attentio
     return items, late_pickups, find_late_jobs(sources, listed_ids)
 
 
-def _find_proposals(market: Market) -> Iterator[oversight_pb.AttentionItem]:
+def _find_proposals(market: Market) -> Iterator[pb.AttentionItem]:
     for proposal in queries.proposals(market):
         job = queries.job(market, min(proposal.job_ids))
         courier_id = queries.courier_id(market, proposal.courier_number)
         narrator = Narrator(market)
-        yield oversight_pb.AttentionItem(
+        yield pb.AttentionItem(
             id=market.derive_id("proposal", courier_id, *proposal.job_ids),
-            kind=oversight_pb.ATTENTION_KIND_PROPOSAL,
+            kind=pb.ATTENTION_KIND_PROPOSAL,
             subject=job.job_id,
             job_ids=proposal.job_ids,
             courier_id=courier_id,
@@ -189,11 +188,11 @@ def _find_proposals(market: Market) -> Iterator[oversight_pb.AttentionItem]:
         )
 
 
-def _find_unconfirmed_jobs(market: Market) -> Iterator[oversight_pb.AttentionItem]:
+def _find_unconfirmed_jobs(market: Market) -> Iterator[pb.AttentionItem]:
     for job, courier_id in queries.unconfirmed_jobs(market):
-        yield oversight_pb.AttentionItem(
+        yield pb.AttentionItem(
             id=market.derive_id("unconfirmed", job.job_id),
-            kind=oversight_pb.ATTENTION_KIND_UNCONFIRMED,
+            kind=pb.ATTENTION_KIND_UNCONFIRMED,
             subject=job.job_id,
             courier_id=courier_id,
             since=job.queue_time,
@@ -206,11 +205,11 @@ def _find_unconfirmed_jobs(market: Market) -> Iterator[oversight_pb.AttentionIte
         )
 
 
-def _find_stuck_jobs(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
+def _find_stuck_jobs(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     market = sources.runtime.market
     now = sources.runtime.clock.now()
     for stuck in queries.stuck_jobs(market, sources.last_round.unreachable, now):
-        yield oversight_pb.AttentionItem(
+        yield pb.AttentionItem(
             id=market.derive_id("stuck job", stuck.job_id),
             kind=STUCK_JOB,
             subject=stuck.job_id,
@@ -219,11 +218,11 @@ def _find_stuck_jobs(sources: OverviewSources) -> Iterator[oversight_pb.Attentio
         )
 
 
-def _find_lost_jobs(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionItem]:
+def _find_lost_jobs(runtime: MarketRuntime) -> Iterator[pb.AttentionItem]:
     market = runtime.market
     now = runtime.clock.now()
     for lost in queries.lost_jobs(market):
-        yield oversight_pb.AttentionItem(
+        yield pb.AttentionItem(
             id=market.derive_id("lost contact", lost.job_id),
             kind=LOST_CONTACT,
             subject=lost.job_id,
@@ -232,15 +231,15 @@ def _find_lost_jobs(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionIt
         )
 
 
-def _find_kept_goods(market: Market) -> Iterator[oversight_pb.AttentionItem]:
+def _find_kept_goods(market: Market) -> Iterator[pb.AttentionItem]:
     for courier in queries.couriers_keeping_goods(market):
         for job_id in courier.job_ids:
             since_us = timestamp_us(queries.job(market, job_id).kept.since)
-            kind = oversight_pb.ATTENTION_KIND_GOODS_KEPT
+            kind = pb.ATTENTION_KIND_GOODS_KEPT
             yield _build_jobs_item(market, kind, [job_id], courier.courier_id, since_us)
 
 
-def _find_shifts_to_check(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionItem]:
+def _find_shifts_to_check(runtime: MarketRuntime) -> Iterator[pb.AttentionItem]:
     """Yield an item for each hourly courier who has been idle on shift for hours or whose last shift needs checking."""
     market = runtime.market
     for courier in queries.hourly_couriers(market):
@@ -253,9 +252,9 @@ def _find_shifts_to_check(runtime: MarketRuntime) -> Iterator[oversight_pb.Atten
         else:
             continue
 
-        yield oversight_pb.AttentionItem(
+        yield pb.AttentionItem(
             id=market.derive_id("shift to check", courier.courier_id, str(since_us)),
-            kind=oversight_pb.ATTENTION_KIND_SHIFT_TO_CHECK,
+            kind=pb.ATTENTION_KIND_SHIFT_TO_CHECK,
             subject=courier.courier_id,
             courier_id=courier.courier_id,
             since=timestamp(since_us),
@@ -263,9 +262,9 @@ def _find_shifts_to_check(runtime: MarketRuntime) -> Iterator[oversight_pb.Atten
         )
 
 
-def _find_setbacks(market: Market) -> Iterator[oversight_pb.AttentionItem]:
+def _find_setbacks(market: Market) -> Iterator[pb.AttentionItem]:
     """Yield an item per failed stop or expired booking, and group handed-back jobs by courier and reason."""
-    groups: dict[tuple[str, str, str], list[StopReported]] = {}
+    groups: dict[tuple[str, str, str], list[pb.StopReported]] = {}
     for setback in queries.setbacks(market):
         job_id = setback.job_id if setback.nobody_there or setback.step or not setback.courier_id else ""
         groups.setdefault((setback.courier_id, setback.reason, job_id), []).append(setback)
@@ -273,26 +272,24 @@ def _find_setbacks(market: Market) -> Iterator[oversight_pb.AttentionItem]:
     for group in groups.values():
         first = group[0]
         if first.nobody_there:
-            kind = oversight_pb.ATTENTION_KIND_NOBODY_THERE
+            kind = pb.ATTENTION_KIND_NOBODY_THERE
         elif first.purpose:
-            kind = oversight_pb.ATTENTION_KIND_FAILED_RIDE
+            kind = pb.ATTENTION_KIND_FAILED_RIDE
         elif first.step:
-            kind = oversight_pb.ATTENTION_KIND_NOT_DELIVERED
+            kind = pb.ATTENTION_KIND_NOT_DELIVERED
         elif first.courier_id:
-            kind = oversight_pb.ATTENTION_KIND_HANDED_BACK
+            kind = pb.ATTENTION_KIND_HANDED_BACK
         else:
-            kind = oversight_pb.ATTENTION_KIND_EXPIRED_BOOKING
+            kind = pb.ATTENTION_KIND_EXPIRED_BOOKING
         job_ids = [setback.job_id for setback in group]
         yield _build_jobs_item(market, kind, job_ids, first.courier_id, timestamp_us(first.occurred.time), first.reason)
 
 
-def _find_waits_for_people(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
+def _find_waits_for_people(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     market = sources.runtime.market
     now_us = sources.runtime.clock.now()
     for job, since_us in queries.long_stays(market, now_us - sources.limits.long_wait_us):
-        yield _build_jobs_item(
-            market, oversight_pb.ATTENTION_KIND_COURIER_WAITS, [job.job_id], job.courier_id, since_us
-        )
+        yield _build_jobs_item(market, pb.ATTENTION_KIND_COURIER_WAITS, [job.job_id], job.courier_id, since_us)
 
     stale_numbers = sources.runtime.positions.find_stale(queries.online_couriers(market), now_us)
     by_courier: dict[str, list[tuple[int, str]]] = {}
@@ -301,32 +298,32 @@ def _find_waits_for_people(sources: OverviewSources) -> Iterator[oversight_pb.At
 
     for courier_id, waits in by_courier.items():
         job_ids = [job_id for _, job_id in sorted(waits)]
-        yield _build_jobs_item(market, oversight_pb.ATTENTION_KIND_AWAITS_COURIER, job_ids, courier_id, min(waits)[0])
+        yield _build_jobs_item(market, pb.ATTENTION_KIND_AWAITS_COURIER, job_ids, courier_id, min(waits)[0])
 
     for job, since_us in queries.unserved_bookings(market, now_us):
-        yield _build_jobs_item(market, oversight_pb.ATTENTION_KIND_UNSERVED_BOOKING, [job.job_id], "", since_us)
+        yield _build_jobs_item(market, pb.ATTENTION_KIND_UNSERVED_BOOKING, [job.job_id], "", since_us)
 
     for job in queries.bookings_without_vehicle(market, now_us)[:MAX_LATE_JOBS]:
         since_us = timestamp_us(job.place_time)
-        yield _build_jobs_item(market, oversight_pb.ATTENTION_KIND_NO_VEHICLE, [job.job_id], "", since_us)
+        yield _build_jobs_item(market, pb.ATTENTION_KIND_NO_VEHICLE, [job.job_id], "", since_us)
 
     # Jobs that are already late are listed as late jobs instead.
     for job in queries.planned_late_jobs(market, now_us)[:MAX_LATE_JOBS]:
         if queries.due_us(market, job) >= now_us - sources.limits.late_us:
             since_us = timestamp_us(job.place_time)
-            yield _build_jobs_item(market, oversight_pb.ATTENTION_KIND_PLANNED_LATE, [job.job_id], "", since_us)
+            yield _build_jobs_item(market, pb.ATTENTION_KIND_PLANNED_LATE, [job.job_id], "", since_us)
 
 
 def _build_jobs_item(
     market: Market,
-    kind: oversight_pb.AttentionKind.ValueType,
+    kind: pb.AttentionKind.ValueType,
     job_ids: list[str],
     courier_id: str,
     since_us: int,
     reason: str = "",
-) -> oversight_pb.AttentionItem:
+) -> pb.AttentionItem:
     narrator = Narrator(market)
-    return oversight_pb.AttentionItem(
+    return pb.AttentionItem(
         id=market.derive_id("jobs", str(kind), job_ids[0], str(since_us)),
         kind=kind,
         subject=job_ids[0],
@@ -340,27 +337,25 @@ def _build_jobs_item(
     )
 
 
-def _find_reports(market: Market) -> Iterator[oversight_pb.AttentionItem]:
+def _find_reports(market: Market) -> Iterator[pb.AttentionItem]:
     for late in queries.late_reports(market):
         advice = "This report arrived after the courier was taken off the job or stop. Accept or reject it."
-        yield _build_reports_item(market, oversight_pb.ATTENTION_KIND_LATE_REPORT, late.job_id, late.waiting, advice)
+        yield _build_reports_item(market, pb.ATTENTION_KIND_LATE_REPORT, late.job_id, late.waiting, advice)
 
     for cash in queries.cash_differences(market):
         advice = "The ledger shows the amount that the courier reported."
-        yield _build_reports_item(
-            market, oversight_pb.ATTENTION_KIND_CASH_DIFFERENCE, cash.job_id, [cash.report], advice
-        )
+        yield _build_reports_item(market, pb.ATTENTION_KIND_CASH_DIFFERENCE, cash.job_id, [cash.report], advice)
 
 
 def _build_reports_item(
     market: Market,
-    kind: oversight_pb.AttentionKind.ValueType,
+    kind: pb.AttentionKind.ValueType,
     job_id: str,
-    stop_reports: Sequence[StopReport],
+    stop_reports: Sequence[pb.StopReport],
     advice: str,
-) -> oversight_pb.AttentionItem:
+) -> pb.AttentionItem:
     first = stop_reports[0]
-    return oversight_pb.AttentionItem(
+    return pb.AttentionItem(
         id=market.derive_id("report", str(kind), job_id, first.courier_id, str(first.stop)),
         kind=kind,
         subject=job_id,
@@ -372,7 +367,7 @@ def _build_reports_item(
     )
 
 
-def _find_stale_positions(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
+def _find_stale_positions(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield an item for each online courier whose position is too stale to receive offers, oldest first."""
     market = sources.runtime.market
     now = sources.runtime.clock.now()
@@ -386,7 +381,7 @@ def _find_stale_positions(sources: OverviewSources) -> Iterator[oversight_pb.Att
         seen_us = index.last_ms(number) * 1000
         is_connected = sources.sessions.is_connected(courier_id)
         link = "the app is connected" if is_connected else "the app isn't connected"
-        yield oversight_pb.AttentionItem(
+        yield pb.AttentionItem(
             id=market.derive_id("stale position", courier_id),
             kind=STALE_POSITION,
             subject=courier_id,
@@ -406,9 +401,9 @@ def _list_incidents(sources: OverviewSources) -> list[Incident]:
     return [incident for incident in incidents if all(number in online for number in incident.item.couriers)]
 
 
-def _build_incident_item(incident: Incident, market: Market) -> oversight_pb.AttentionItem:
+def _build_incident_item(incident: Incident, market: Market) -> pb.AttentionItem:
     subject, sentence = incident.describe(market)
-    return oversight_pb.AttentionItem(
+    return pb.AttentionItem(
         id=incident.incident_id,
         kind=QUARANTINED,
         subject=subject,
@@ -425,48 +420,48 @@ TIME_BITS = 56
 URGENCY = require_exhaustive(
     {
         # The whole market may be affected.
-        oversight_pb.ATTENTION_KIND_STALE_ROUNDS: 0,
-        oversight_pb.ATTENTION_KIND_QUARANTINED: 1,
-        oversight_pb.ATTENTION_KIND_ALERT: 2,
+        pb.ATTENTION_KIND_STALE_ROUNDS: 0,
+        pb.ATTENTION_KIND_QUARANTINED: 1,
+        pb.ATTENTION_KIND_ALERT: 2,
         # A passenger or goods are on board.
-        oversight_pb.ATTENTION_KIND_LOST_CONTACT: 3,
-        oversight_pb.ATTENTION_KIND_LATE_REPORT: 3,
-        oversight_pb.ATTENTION_KIND_NOBODY_THERE: 3,
-        oversight_pb.ATTENTION_KIND_NOT_DELIVERED: 3,
+        pb.ATTENTION_KIND_LOST_CONTACT: 3,
+        pb.ATTENTION_KIND_LATE_REPORT: 3,
+        pb.ATTENTION_KIND_NOBODY_THERE: 3,
+        pb.ATTENTION_KIND_NOT_DELIVERED: 3,
         # Everything else: mostly waiting clients (4-6), then server problems (7) and routine follow-up (8-10).
-        oversight_pb.ATTENTION_KIND_HANDED_BACK: 4,
-        oversight_pb.ATTENTION_KIND_UNSERVED_BOOKING: 4,
-        oversight_pb.ATTENTION_KIND_NO_VEHICLE: 5,
-        oversight_pb.ATTENTION_KIND_PLANNED_LATE: 5,
-        oversight_pb.ATTENTION_KIND_EXPIRED_BOOKING: 4,
-        oversight_pb.ATTENTION_KIND_COURIER_WAITS: 4,
-        oversight_pb.ATTENTION_KIND_AWAITS_COURIER: 6,
-        oversight_pb.ATTENTION_KIND_STUCK_JOB: 4,
-        oversight_pb.ATTENTION_KIND_LATE_PICKUP: 4,
-        oversight_pb.ATTENTION_KIND_UNCONFIRMED: 4,
-        oversight_pb.ATTENTION_KIND_PROPOSAL: 5,
-        oversight_pb.ATTENTION_KIND_LATE_JOB: 5,
-        oversight_pb.ATTENTION_KIND_LONG_WAIT: 6,
-        oversight_pb.ATTENTION_KIND_GOODS_KEPT: 6,
-        oversight_pb.ATTENTION_KIND_ROUTER_DOWN: 7,
-        oversight_pb.ATTENTION_KIND_CLOCK_SKEW: 7,
-        oversight_pb.ATTENTION_KIND_BACKUP: 7,
-        oversight_pb.ATTENTION_KIND_LOW_DISK: 7,
-        oversight_pb.ATTENTION_KIND_RESTORED: 7,
-        oversight_pb.ATTENTION_KIND_SHIFT_TO_CHECK: 8,
-        oversight_pb.ATTENTION_KIND_REVIEW_DUE: 8,
-        oversight_pb.ATTENTION_KIND_FAILED_RIDE: 4,
-        oversight_pb.ATTENTION_KIND_CASH_DIFFERENCE: 4,
-        oversight_pb.ATTENTION_KIND_POSTPONED_ERASURE: 9,
-        oversight_pb.ATTENTION_KIND_DOUBTFUL_RATE: 9,
-        oversight_pb.ATTENTION_KIND_STALE_POSITION: 10,
+        pb.ATTENTION_KIND_HANDED_BACK: 4,
+        pb.ATTENTION_KIND_UNSERVED_BOOKING: 4,
+        pb.ATTENTION_KIND_NO_VEHICLE: 5,
+        pb.ATTENTION_KIND_PLANNED_LATE: 5,
+        pb.ATTENTION_KIND_EXPIRED_BOOKING: 4,
+        pb.ATTENTION_KIND_COURIER_WAITS: 4,
+        pb.ATTENTION_KIND_AWAITS_COURIER: 6,
+        pb.ATTENTION_KIND_STUCK_JOB: 4,
+        pb.ATTENTION_KIND_LATE_PICKUP: 4,
+        pb.ATTENTION_KIND_UNCONFIRMED: 4,
+        pb.ATTENTION_KIND_PROPOSAL: 5,
+        pb.ATTENTION_KIND_LATE_JOB: 5,
+        pb.ATTENTION_KIND_LONG_WAIT: 6,
+        pb.ATTENTION_KIND_GOODS_KEPT: 6,
+        pb.ATTENTION_KIND_ROUTER_DOWN: 7,
+        pb.ATTENTION_KIND_CLOCK_SKEW: 7,
+        pb.ATTENTION_KIND_BACKUP: 7,
+        pb.ATTENTION_KIND_LOW_DISK: 7,
+        pb.ATTENTION_KIND_RESTORED: 7,
+        pb.ATTENTION_KIND_SHIFT_TO_CHECK: 8,
+        pb.ATTENTION_KIND_REVIEW_DUE: 8,
+        pb.ATTENTION_KIND_FAILED_RIDE: 4,
+        pb.ATTENTION_KIND_CASH_DIFFERENCE: 4,
+        pb.ATTENTION_KIND_POSTPONED_ERASURE: 9,
+        pb.ATTENTION_KIND_DOUBTFUL_RATE: 9,
+        pb.ATTENTION_KIND_STALE_POSITION: 10,
     },
-    get_enum_numbers(oversight_pb.AttentionKind),
+    get_enum_numbers(pb.AttentionKind),
     "urgency of each attention item kind",
 )
 
 
-def urgency_key(item: oversight_pb.AttentionItem) -> tuple[int, str]:
+def urgency_key(item: pb.AttentionItem) -> tuple[int, str]:
     """Return an item's sort key: its urgency and time packed into one integer, followed by its ID."""
     return URGENCY[item.kind] << TIME_BITS | max(timestamp_us(item.since), 0), item.id
 
@@ -481,12 +476,12 @@ class AttentionList:
         self._waits = WaitExplanations(sources.runtime)
 
     async def items(
-        self, steps: Steps, kind: oversight_pb.AttentionKind.ValueType = oversight_pb.ATTENTION_KIND_UNSPECIFIED
-    ) -> list[oversight_pb.AttentionItem]:
+        self, steps: Steps, kind: pb.AttentionKind.ValueType = pb.ATTENTION_KIND_UNSPECIFIED
+    ) -> list[pb.AttentionItem]:
         """Return the items, most urgent first, optionally filtered by kind."""
-        all_kinds = kind == oversight_pb.ATTENTION_KIND_UNSPECIFIED
-        alerts: Sequence[oversight_pb.AttentionItem] = ()
-        if all_kinds or kind == oversight_pb.ATTENTION_KIND_ALERT:
+        all_kinds = kind == pb.ATTENTION_KIND_UNSPECIFIED
+        alerts: Sequence[pb.AttentionItem] = ()
+        if all_kinds or kind == pb.ATTENTION_KIND_ALERT:
             alerts = await self._alerts.items()
 
         await self._sources.live_jobs.check_pickups(self._sources.runtime.clock.now)
@@ -498,9 +493,9 @@ class AttentionList:
 
         return sorted((item for item in items if all_kinds or item.kind == kind), key=urgency_key)
 
-    async def explain(self, steps: Steps, items: Iterable[oversight_pb.AttentionItem]) -> None:
+    async def explain(self, steps: Steps, items: Iterable[pb.AttentionItem]) -> None:
         """Append to each long-wait item's sentence an explanation of why the job is still unassigned."""
         for item in items:
-            if item.kind == oversight_pb.ATTENTION_KIND_LONG_WAIT:
+            if item.kind == pb.ATTENTION_KIND_LONG_WAIT:
                 item.sentence = f"{item.sentence} {self._waits.get(item.subject)}".rstrip()
                 await steps.pause()  # each explanation checks the job against every online courier

@@ -22,7 +22,7 @@ from dispatcher.ledger.accounts import format_person_balance
 from dispatcher.market import queries
 from dispatcher.market.job_model.lifecycle import HELD
 from dispatcher.market.state.quarantine import QuarantinedItems
-from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pb
 from services.runtime.clock import describe_skew
 from services.runtime.disks import Disk
 from services.runtime.logs import redact_error
@@ -107,12 +107,12 @@ class FiringAlerts:
     def __init__(self, sources: OverviewSources) -> None:
         self._sources = sources
         self._url = sources.limits.prometheus_url.rstrip("/")
-        self._items: Sequence[oversight_pb.AttentionItem] = ()
+        self._items: Sequence[pb.AttentionItem] = ()
         self._read_s = float("-inf")
         self._is_failing = False
         self._read_task: asyncio.Task[None] | None = None
 
-    async def items(self) -> Sequence[oversight_pb.AttentionItem]:
+    async def items(self) -> Sequence[pb.AttentionItem]:
         """Return the firing alerts. If Prometheus is slow, return the cached ones and refresh in the background."""
         if self._url and monotonic() > self._read_s + REUSE_ALERTS_S:
             if self._read_task is None:
@@ -149,7 +149,7 @@ class FiringAlerts:
         market_id = self._sources.runtime.market_id
         return bool(alert["state"] == "firing" and alert["labels"].get("market", market_id) == market_id)
 
-    def _to_item(self, alert: Mapping[str, Any]) -> oversight_pb.AttentionItem:
+    def _to_item(self, alert: Mapping[str, Any]) -> pb.AttentionItem:
         labels = alert["labels"]
         notes = alert.get("annotations", {})
         since = Timestamp()
@@ -161,9 +161,9 @@ class FiringAlerts:
         label_parts = [part for label in sorted(labels.items()) for part in label]
         sentence = ". ".join(text for text in texts if text) or name
 
-        return oversight_pb.AttentionItem(
+        return pb.AttentionItem(
             id=self._sources.runtime.market.derive_id("alert", *label_parts),
-            kind=oversight_pb.ATTENTION_KIND_ALERT,
+            kind=pb.ATTENTION_KIND_ALERT,
             subject=name,
             since=timestamp(self._sources.runtime.clock.from_wall(since.ToMicroseconds())),
             sentence=f"{sentence}.",
@@ -179,7 +179,7 @@ STALE_AFTER_S = 30.0
 STALE_WINDOWS = 10
 
 
-def find_reviews_due(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
+def find_reviews_due(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield an item for each review that is due soon or overdue."""
     now_us = sources.runtime.clock.now()
     limit_us = sources.limits.review_warning_us
@@ -191,9 +191,9 @@ def find_reviews_due(sources: OverviewSources) -> Iterator[oversight_pb.Attentio
         gap = format_duration(abs(due_us - now_us))
         due = f"is due in {gap}" if due_us > now_us else f"was due {gap} ago"
         claimed = f"{review.claimed_by or 'Nobody'} has claimed it"
-        yield oversight_pb.AttentionItem(
+        yield pb.AttentionItem(
             id=sources.runtime.market.derive_id("review due", review.review_id),
-            kind=oversight_pb.ATTENTION_KIND_REVIEW_DUE,
+            kind=pb.ATTENTION_KIND_REVIEW_DUE,
             subject=review.review_id,
             since=timestamp(due_us - limit_us),
             sentence=(
@@ -204,7 +204,7 @@ def find_reviews_due(sources: OverviewSources) -> Iterator[oversight_pb.Attentio
         )
 
 
-def find_postponed_erasures(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
+def find_postponed_erasures(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield an item for each pending erasure request, including its legal deadline."""
     market = sources.runtime.market
     now_us = sources.runtime.clock.now()
@@ -220,9 +220,9 @@ def find_postponed_erasures(sources: OverviewSources) -> Iterator[oversight_pb.A
                 "The erasure follows once no shift, job, late report, series, review or held money concerns them."
             )
 
-        yield oversight_pb.AttentionItem(
+        yield pb.AttentionItem(
             id=market.derive_id("postponed erasure", person_id),
-            kind=oversight_pb.ATTENTION_KIND_POSTPONED_ERASURE,
+            kind=pb.ATTENTION_KIND_POSTPONED_ERASURE,
             subject=person_id,
             since=account.postponed_erasure.request_time,
             sentence=(
@@ -232,20 +232,20 @@ def find_postponed_erasures(sources: OverviewSources) -> Iterator[oversight_pb.A
         )
 
 
-def find_rate_warnings(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionItem]:
+def find_rate_warnings(runtime: MarketRuntime) -> Iterator[pb.AttentionItem]:
     """Yield an item, dated from the start of today, if any of the policy's rates are expired or unconfirmed."""
     zone = queries.time_zone(runtime.market)
     today = to_local_day(runtime.clock.now(), zone)
     if sentence := describe_doubtful_rates(queries.policy(runtime.market), str(today)):
-        yield oversight_pb.AttentionItem(
+        yield pb.AttentionItem(
             id=runtime.market.derive_id("doubtful rates", runtime.market_id),
-            kind=oversight_pb.ATTENTION_KIND_DOUBTFUL_RATE,
+            kind=pb.ATTENTION_KIND_DOUBTFUL_RATE,
             since=timestamp(day_start_us(today, zone)),
             sentence=sentence,
         )
 
 
-def find_stale_rounds(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
+def find_stale_rounds(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield an item if no round has run for a long time despite waiting jobs and free couriers."""
     market = sources.runtime.market
     now_us = sources.runtime.clock.now()
@@ -260,9 +260,9 @@ def find_stale_rounds(sources: OverviewSources) -> Iterator[oversight_pb.Attenti
     if now_us - since_us < limit_us:
         return
 
-    yield oversight_pb.AttentionItem(
+    yield pb.AttentionItem(
         id=market.derive_id("stale rounds", sources.runtime.market_id),
-        kind=oversight_pb.ATTENTION_KIND_STALE_ROUNDS,
+        kind=pb.ATTENTION_KIND_STALE_ROUNDS,
         since=timestamp(since_us),
         sentence=(
             f"{pluralise(len(queries.waiting_jobs(market)), 'job')} and "
@@ -273,18 +273,18 @@ def find_stale_rounds(sources: OverviewSources) -> Iterator[oversight_pb.Attenti
     )
 
 
-def find_clock_skew(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionItem]:
+def find_clock_skew(runtime: MarketRuntime) -> Iterator[pb.AttentionItem]:
     """Yield an item if the market's clock differs from the system clock by more than the limit."""
     if sentence := describe_skew(runtime.clock.skew_us()):
-        yield oversight_pb.AttentionItem(
+        yield pb.AttentionItem(
             id=runtime.market.derive_id("clock skew", runtime.market_id),
-            kind=oversight_pb.ATTENTION_KIND_CLOCK_SKEW,
+            kind=pb.ATTENTION_KIND_CLOCK_SKEW,
             since=timestamp(runtime.clock.now() // SECOND * SECOND),
             sentence=sentence,
         )
 
 
-def find_routers_down(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
+def find_routers_down(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield an item for each of the market's routing servers that is down."""
     runtime = sources.runtime
     router = sources.runtime.routes.router
@@ -296,9 +296,9 @@ def find_routers_down(sources: OverviewSources) -> Iterator[oversight_pb.Attenti
     for server in router.servers:
         if server.problem:
             down_us = round((monotonic() - server.down_since_s) * runtime.clock.speed * SECOND)
-            yield oversight_pb.AttentionItem(
+            yield pb.AttentionItem(
                 id=runtime.market.derive_id("router down", server.name),
-                kind=oversight_pb.ATTENTION_KIND_ROUTER_DOWN,
+                kind=pb.ATTENTION_KIND_ROUTER_DOWN,
                 subject=server.name,
                 since=timestamp((runtime.clock.now() - down_us) // SECOND * SECOND),
                 sentence=(
@@ -316,7 +316,7 @@ MAX_BACKUP_AGE_S = 3 * 3600
 RESTORE_NOTICE_US = 3 * 24 * 3600 * SECOND
 
 
-def find_backup_problems(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
+def find_backup_problems(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield an item if the last backup failed or the latest successful one is too old."""
     status = sources.limits.backups
     if status is None:
@@ -331,22 +331,22 @@ def find_backup_problems(sources: OverviewSources) -> Iterator[oversight_pb.Atte
         return
 
     newest = f"The newest backup is {format_duration(age_us)} old. " if status.newest_s else ""
-    yield oversight_pb.AttentionItem(
+    yield pb.AttentionItem(
         id=sources.runtime.market.derive_id("backup", sources.runtime.market_id),
-        kind=oversight_pb.ATTENTION_KIND_BACKUP,
+        kind=pb.ATTENTION_KIND_BACKUP,
         since=timestamp((sources.runtime.clock.now() - age_us) // SECOND * SECOND),
         sentence=newest + problem,
     )
 
 
-def find_low_disks(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
+def find_low_disks(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield an item for each server directory whose disk is almost full."""
     for disk in sources.limits.disks:
         if disk.is_low:
             effect = "backups fail" if disk.setting == "backups" else "the server cannot save its data"
-            yield oversight_pb.AttentionItem(
+            yield pb.AttentionItem(
                 id=sources.runtime.market.derive_id("low disk", disk.setting),
-                kind=oversight_pb.ATTENTION_KIND_LOW_DISK,
+                kind=pb.ATTENTION_KIND_LOW_DISK,
                 subject=disk.setting,
                 since=timestamp(sources.runtime.clock.now() // SECOND * SECOND),
                 sentence=(
@@ -357,16 +357,16 @@ def find_low_disks(sources: OverviewSources) -> Iterator[oversight_pb.AttentionI
             )
 
 
-def find_recent_restore(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionItem]:
+def find_recent_restore(runtime: MarketRuntime) -> Iterator[pb.AttentionItem]:
     """Yield an item if the market was restored from a backup within the last three days."""
     gap = queries.restore_gap(runtime.market)
     if gap is None or runtime.clock.now() > gap[1] + RESTORE_NOTICE_US:
         return
 
     start, end = (format_moment(time_us, queries.time_zone(runtime.market)) for time_us in gap)
-    yield oversight_pb.AttentionItem(
+    yield pb.AttentionItem(
         id=runtime.market.derive_id("restored", str(gap[1])),
-        kind=oversight_pb.ATTENTION_KIND_RESTORED,
+        kind=pb.ATTENTION_KIND_RESTORED,
         since=timestamp(gap[0]),
         sentence=(
             f"The market was restored from a backup. Work from {start} to {end} is missing. Enter its jobs and "
@@ -405,15 +405,15 @@ def find_late_jobs(sources: OverviewSources, listed_ids: Collection[str]) -> dic
     return {job_id: promised_us for job_id, promised_us in promises if job_id in jobs and job_id not in listed_ids}
 
 
-def build_late_job_item(runtime: MarketRuntime, job_id: str, promised_us: int) -> oversight_pb.AttentionItem:
+def build_late_job_item(runtime: MarketRuntime, job_id: str, promised_us: int) -> pb.AttentionItem:
     """Build the item for a job from ``find_late_jobs``."""
     market = runtime.market
     job = queries.job(market, job_id)
     who = f"Courier {job.courier_id} has accepted it" if job.state in HELD else "It still waits for a courier"
     delay = format_duration(runtime.clock.now() - promised_us)
-    return oversight_pb.AttentionItem(
+    return pb.AttentionItem(
         id=market.derive_id("late job", job_id),
-        kind=oversight_pb.ATTENTION_KIND_LATE_JOB,
+        kind=pb.ATTENTION_KIND_LATE_JOB,
         subject=job_id,
         since=timestamp(promised_us),
         sentence=(
@@ -423,15 +423,15 @@ def build_late_job_item(runtime: MarketRuntime, job_id: str, promised_us: int) -
     )
 
 
-def find_long_waits(sources: OverviewSources, listed_ids: Collection[str]) -> Iterator[oversight_pb.AttentionItem]:
+def find_long_waits(sources: OverviewSources, listed_ids: Collection[str]) -> Iterator[pb.AttentionItem]:
     """Yield items for the jobs that have waited longest for a courier, skipping ``listed_ids``."""
     market = sources.runtime.market
     now_us = sources.runtime.clock.now()
     for since_us, job_id in queries.find_longest_waits(market, MAX_LONG_WAITS, now_us - sources.limits.long_wait_us):
         if job_id not in listed_ids:
-            yield oversight_pb.AttentionItem(
+            yield pb.AttentionItem(
                 id=market.derive_id("long wait", job_id),
-                kind=oversight_pb.ATTENTION_KIND_LONG_WAIT,
+                kind=pb.ATTENTION_KIND_LONG_WAIT,
                 subject=job_id,
                 since=timestamp(since_us),
                 sentence=f"Job {job_id} has waited {format_duration(now_us - since_us)} for a courier.",

@@ -16,7 +16,7 @@ from dispatcher.core.times import SECOND, duration_us
 from dispatcher.market import Round, queries
 from dispatcher.market.rounds.decide import find_jobs_without_candidates
 from dispatcher.market.state.quarantine import NO_QUARANTINE, QuarantinedItems
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from matching.solve.assignment import Assignment
 from matching.solve.round import fall_back
 from services.runtime.clock import SharedClock
@@ -195,7 +195,7 @@ class Rounds:
         courier_numbers = queries.online_couriers(market).tolist()
         return QuarantinedItems(jobs=frozenset(job_ids), couriers=frozenset(courier_numbers))
 
-    def _get_offer_items(self, events: Iterable[events_pb.Event]) -> QuarantinedItems:
+    def _get_offer_items(self, events: Iterable[pb.Event]) -> QuarantinedItems:
         """Return the jobs and couriers involved in the offers that these events make or withdraw."""
         job_ids = set[str]()
         courier_ids = set[str]()

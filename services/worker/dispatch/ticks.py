@@ -18,8 +18,7 @@ from dispatcher.market import queries
 from dispatcher.market.engine.deadline_decisions import find_causing_deadline
 from dispatcher.market.engine.scheduler import CHECK_INTERVAL_S, Chore, Decision
 from dispatcher.market.state.quarantine import NO_QUARANTINE, QuarantinedItems
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.runtime.failures import MAX_LOOP_BACK_OFF_S, BackOff, Loop
 from services.worker.dispatch.parts import DispatchParts
 from services.worker.dispatch.quarantine import Search
@@ -29,9 +28,9 @@ log = logging.getLogger(__name__)
 # The time limit for finding the deadlines that fail, in wall seconds. The rest of the tick waits for this search.
 SEARCH_LIMIT_S = 1.0
 
-STALE_POSITION = courier_pb.Notice(
+STALE_POSITION = pb.Notice(
     text="Your last position is too old, so you get no offers. Open the app and allow it to use the location.",
-    device=courier_pb.DeviceNotice(trouble=courier_pb.DEVICE_TROUBLE_STALE_POSITION),
+    device=pb.DeviceNotice(trouble=pb.DEVICE_TROUBLE_STALE_POSITION),
 )
 LOOPS = {chore: Loop[chore.name] for chore in Chore}
 # Work with a separate decision for each courier, so that a failure affects only that courier.
@@ -183,7 +182,7 @@ class Ticks:
         await search.run(due.without(left_out).split())
         return self._quarantine.add_from_search(search, "checking what is due")
 
-    def _decide_due(self, now: int, left_out: QuarantinedItems) -> list[events_pb.Event]:
+    def _decide_due(self, now: int, left_out: QuarantinedItems) -> list[pb.Event]:
         memory = self._memory()
         (decide,) = memory.scheduler.iter_decisions(Chore.DUE, memory.live_positions, now, left_out)
         return decide()

@@ -11,9 +11,7 @@ from dispatcher.core.exhaustive import require_exhaustive
 from dispatcher.core.messages import copy_message
 from dispatcher.market import Market, queries
 from dispatcher.market.state.couriers import PHASE_BY_STATE
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,15 +28,15 @@ class AppliedEvent:
         time_zone: The market's time zone.
     """
 
-    event: events_pb.Event
+    event: pb.Event
     kind: str
-    jobs: tuple[job_pb.Job, ...]
-    courier: courier_pb.Courier | None
+    jobs: tuple[pb.Job, ...]
+    courier: pb.Courier | None
     phases: tuple[tuple[str, int], ...] = ()
     time_zone: tzinfo = UTC
 
 
-def capture_event(market: Market, event: events_pb.Event) -> AppliedEvent:
+def capture_event(market: Market, event: pb.Event) -> AppliedEvent:
     """Return the event with copies of the affected records. Call this immediately after the event is applied."""
     kind = event.WhichOneof("body") or ""
     market_jobs = queries.jobs(market)

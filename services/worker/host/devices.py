@@ -12,8 +12,7 @@ from dispatcher.core.times import SECOND, set_time, timestamp, timestamp_us
 from dispatcher.market import Market, queries
 from dispatcher.market.people.devices import build_invalid_code_error, build_signed_out_error, get_token
 from dispatcher.market.state.devices import KEY_KINDS
-from gig.v1 import access_service_pb2 as access_pb
-from gig.v1 import bus_pb2 as bus_pb
+from gig.v1 import pb
 from services.calls import device_tokens
 from services.calls.caller import Caller
 from services.calls.device_tokens import CHECK_KEY, CODE, TOKEN, TOKEN_LIFE_S, hash_token, parse_device_id
@@ -36,7 +35,7 @@ def check_recent_sign_in(caller: Caller) -> None:
         raise Unauthenticated("SIGN_IN_AGAIN", text)
 
 
-def list_devices(runtime: MarketRuntime, person_id: str) -> list[access_pb.Device]:
+def list_devices(runtime: MarketRuntime, person_id: str) -> list[pb.Device]:
     """Return a person's invitations and invited devices, followed by the devices that have recently used a JWT."""
     devices = {
         device.device_id: copy_message(device) for device in queries.devices(runtime.market, person_id, wall_us())
@@ -44,10 +43,10 @@ def list_devices(runtime: MarketRuntime, person_id: str) -> list[access_pb.Devic
 
     for device_id, (caller, seen_us) in runtime.sign_outs.get_recent_callers(person_id).items():
         if device_id not in devices:
-            devices[device_id] = access_pb.Device(
+            devices[device_id] = pb.Device(
                 device_id=device_id,
                 person_id=person_id,
-                kind=access_pb.DEVICE_KIND_JWT,
+                kind=pb.DEVICE_KIND_JWT,
                 roles=[caller.role],
                 sign_in_time=timestamp(int(caller.signed_in_s * SECOND)),
             )
@@ -55,10 +54,10 @@ def list_devices(runtime: MarketRuntime, person_id: str) -> list[access_pb.Devic
 
     for subscription in runtime.pushes.get_subscriptions(person_id):
         sign_in_time = timestamp(int(subscription.signed_in_s * SECOND))
-        unseen = access_pb.Device(
+        unseen = pb.Device(
             device_id=subscription.device_id,
             person_id=person_id,
-            kind=access_pb.DEVICE_KIND_JWT,
+            kind=pb.DEVICE_KIND_JWT,
             sign_in_time=sign_in_time,
         )
         devices.setdefault(subscription.device_id, unseen).push_service = get_push_host(subscription)
@@ -71,7 +70,7 @@ async def sign_out(
     device_id: str,
     operator_id: str = "",
     request_key: commands.RequestKey | None = None,
-) -> list[access_pb.Device]:
+) -> list[pb.Device]:
     """Sign out one device, or all of a person's devices if ``device_id`` is empty. Return the devices signed out."""
     devices_before = list_devices(runtime, person_id)
     now_us = wall_us()
@@ -100,10 +99,10 @@ async def sign_out(
     return [device for device in devices_before if device.device_id not in remaining_ids]
 
 
-async def respond(runtime: MarketRuntime, request: bus_pb.SessionRequest, caller: Caller) -> bus_pb.SessionResponse:
+async def respond(runtime: MarketRuntime, request: pb.SessionRequest, caller: Caller) -> pb.SessionResponse:
     """Handle a session request from an edge. Raise Unauthenticated if the market rejects the token or the caller."""
     if request.check_key:
-        return bus_pb.SessionResponse(check_key=runtime.derive_key(CHECK_KEY))
+        return pb.SessionResponse(check_key=runtime.derive_key(CHECK_KEY))
     if request.identify:
         return await runtime.read(lambda market: _build_session(market, request.identify))
     if request.renew:
@@ -112,10 +111,10 @@ async def respond(runtime: MarketRuntime, request: bus_pb.SessionRequest, caller
     await runtime.read(lambda _market: runtime.sign_outs.check(caller))
     if request.sign_out and caller.device_id:
         await sign_out(runtime, caller.person_id, caller.device_id)
-    return bus_pb.SessionResponse(display_name=queries.profile(runtime.market, caller.person_id).display_name)
+    return pb.SessionResponse(display_name=queries.profile(runtime.market, caller.person_id).display_name)
 
 
-async def _renew(runtime: MarketRuntime, token: str, attempt: str) -> bus_pb.SessionResponse:
+async def _renew(runtime: MarketRuntime, token: str, attempt: str) -> pb.SessionResponse:
     """Rotate a token. The successor is deterministic, so concurrent tabs and retries receive the same new token."""
     device_id = parse_device_id(token)
     keys = await runtime.read(lambda market: (market.derive_key("next", token, attempt), market.derive_key(CHECK_KEY)))
@@ -138,7 +137,7 @@ async def _renew(runtime: MarketRuntime, token: str, attempt: str) -> bus_pb.Ses
     return await _renew(runtime, successor, "")
 
 
-def _build_session(market: Market, token: str) -> bus_pb.SessionResponse:
+def _build_session(market: Market, token: str) -> pb.SessionResponse:
     record = queries.find_device(market, parse_device_id(token), wall_us())
     if token.startswith(CODE) and (record is None or record.token.token_hash != hash_token(token)):
         raise build_invalid_code_error()
@@ -147,7 +146,7 @@ def _build_session(market: Market, token: str) -> bus_pb.SessionResponse:
 
     issued_s = timestamp_us(get_token(record, hash_token(token)).issue_time) / SECOND
     is_key = record.device.kind in KEY_KINDS
-    return bus_pb.SessionResponse(
+    return pb.SessionResponse(
         token=token,
         person_id=record.device.person_id,
         roles=record.device.roles,

@@ -9,8 +9,7 @@ from contextlib import asynccontextmanager, contextmanager
 from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError, MarketUnavailable, WrongState
 from dispatcher.core.ids import PSEUDONYM
-from gig.v1.operations_service_pb2 import InterveneRequest
-from gig.v1.oversight_service_pb2 import SetBlockRequest
+from gig.v1 import pb
 from services.runtime.logs import redact_error
 from services.worker.host.memory import Memory
 from services.worker.host.readiness import Readiness
@@ -94,10 +93,10 @@ class ErasureGuard:
 def _get_addressee(command: commands.Command) -> str:
     """Return the ID of the courier or account that a command targets, or an empty string."""
     request = command.request
-    if isinstance(request, InterveneRequest):
+    if isinstance(request, pb.InterveneRequest):
         if PSEUDONYM.fullmatch(command.item_id):
             return command.item_id
         return request.assignment.courier_id
-    if isinstance(request, SetBlockRequest) and not request.blocked:
+    if isinstance(request, pb.SetBlockRequest) and not request.blocked:
         return ""  # a block survives erasure, so an operator must still be able to lift it
     return getattr(request, "subject_id", "") or getattr(request, "courier_id", "")

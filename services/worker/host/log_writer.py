@@ -9,7 +9,7 @@ from typing import Protocol
 
 from dispatcher.core.errors import MarketUnavailable
 from dispatcher.log.sql import DATABASE_ERRORS
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.runtime.logs import redact_error
 from services.runtime.metrics import MarketMetrics
 from services.worker.host.applied_event import AppliedEvent
@@ -69,7 +69,7 @@ def _stalled_error() -> MarketUnavailable:
 class EventStore(Protocol):
     """An append-only event log."""
 
-    async def append(self, events: Sequence[events_pb.Event]) -> None: ...
+    async def append(self, events: Sequence[pb.Event]) -> None: ...
 
 
 class LogWriter:

@@ -17,7 +17,7 @@ from dispatcher.market import Market
 from dispatcher.market.engine.scheduler import Scheduler
 from dispatcher.measures import Measures, Reading
 from dispatcher.measures.reading import CourierSlice
-from gig.v1.oversight_service_pb2 import PolicyPreview
+from gig.v1 import pb
 from services.ingest.positions import LivePositions
 from services.runtime.clock import MarketClock
 from services.runtime.failures import Failures, Loop
@@ -41,7 +41,7 @@ class Memory:
     writer: LogWriter
     projector: Projector
     # Policy previews shared by all couriers, keyed by the serialised policy announcement.
-    previews: dict[bytes, asyncio.Task[PolicyPreview]]
+    previews: dict[bytes, asyncio.Task[pb.PolicyPreview]]
 
     @property
     def pending(self) -> int:

@@ -19,8 +19,7 @@ from dispatcher.explain.alerts import Alert
 from dispatcher.explain.wording import CATALOGUE
 from dispatcher.log.sql import query
 from dispatcher.market import Market, queries
-from gig.v1.courier_service_pb2 import PushSubscription
-from gig.v1.snapshot_pb2 import KeptSubscription
+from gig.v1 import pb
 from services.calls.caller import Caller
 from services.runtime.clock import MarketClock
 from services.runtime.logs import redact_error
@@ -72,7 +71,7 @@ class Pushes:
         self._pool = database.pool
         self._market_id = database.store.market_id
 
-        self.records: dict[str, list[KeptSubscription]] = {}
+        self.records: dict[str, list[pb.KeptSubscription]] = {}
         self._writing = asyncio.Lock()
         self._session: aiohttp.ClientSession | None = None
         # Maps each running task to its courier ID.
@@ -82,7 +81,7 @@ class Pushes:
         """Load the subscriptions from the database."""
         async with self._writing:
             rows = await self._pool.fetch(query("push_subscriptions"), self._market_id)
-            self.records = {row["person_id"]: list(map(KeptSubscription.FromString, row["records"])) for row in rows}
+            self.records = {row["person_id"]: list(map(pb.KeptSubscription.FromString, row["records"])) for row in rows}
 
     async def close(self) -> None:
         """Cancel in-flight messages and close the HTTP session."""
@@ -94,11 +93,11 @@ class Pushes:
 
     # --- subscriptions
 
-    def get_subscriptions(self, courier_id: str) -> list[KeptSubscription]:
+    def get_subscriptions(self, courier_id: str) -> list[pb.KeptSubscription]:
         """Return a courier's subscriptions, excluding signed-out and expired devices."""
         return [record for record in self.records.get(courier_id, ()) if self._is_valid(courier_id, record)]
 
-    def _is_valid(self, courier_id: str, record: KeptSubscription) -> bool:
+    def _is_valid(self, courier_id: str, record: pb.KeptSubscription) -> bool:
         market = self._market()
         signed_in_us = int(record.signed_in_s * SECOND)
         if queries.is_signed_out(market, courier_id, record.device_id, signed_in_us, record.states_sign_in):
@@ -107,9 +106,9 @@ class Pushes:
             return True
         return queries.find_device(market, record.device_id, wall_us()) is not None
 
-    async def subscribe(self, caller: Caller, subscription: PushSubscription, language: str) -> None:
+    async def subscribe(self, caller: Caller, subscription: pb.PushSubscription, language: str) -> None:
         """Store a subscription for the caller's device. Raise InvalidField if its keys or URLs are invalid."""
-        new = KeptSubscription(
+        new = pb.KeptSubscription(
             subscription=subscription,
             language=language,
             device_id=caller.device_id,
@@ -134,7 +133,7 @@ class Pushes:
         )
 
     async def replace(
-        self, courier_id: str, should_delete: Callable[[KeptSubscription], bool], *new: KeptSubscription
+        self, courier_id: str, should_delete: Callable[[pb.KeptSubscription], bool], *new: pb.KeptSubscription
     ) -> None:
         """Delete a courier's subscriptions that match ``should_delete`` or are no longer valid, and add ``new``."""
         async with self._writing:
@@ -172,7 +171,7 @@ class Pushes:
         self._tasks[task] = courier_id
         task.add_done_callback(self._tasks.pop)
 
-    async def _deliver(self, courier_id: str, record: KeptSubscription, alert: Alert, until_us: int) -> None:
+    async def _deliver(self, courier_id: str, record: pb.KeptSubscription, alert: Alert, until_us: int) -> None:
         body, headers = await asyncio.to_thread(_build_message, record, alert, self._market().derive_key(VAPID))
         for pause_s in PAUSES_S:
             await asyncio.sleep(pause_s)
@@ -210,12 +209,12 @@ class Pushes:
             return 0
 
 
-def get_push_host(record: KeptSubscription) -> str:
+def get_push_host(record: pb.KeptSubscription) -> str:
     """Return the host of a subscription's push service. The rest of the endpoint is a secret."""
     return str(URL(record.subscription.endpoint).raw_host)
 
 
-def _build_message(record: KeptSubscription, alert: Alert, seed: bytes) -> tuple[bytes, dict[str, str]]:
+def _build_message(record: pb.KeptSubscription, alert: Alert, seed: bytes) -> tuple[bytes, dict[str, str]]:
     title = CATALOGUE.language(record.language).gettext(alert.value)
     content = {"kind": alert.name.lower(), "title": title, "url": record.subscription.page_url}
     return seal_message(record.subscription, json.dumps(content).encode(), seed)

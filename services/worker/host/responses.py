@@ -25,15 +25,7 @@ from dispatcher.languages.reasons import write_sentence
 from dispatcher.log.privacy.erasure import is_known
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.cash import list_cash_due
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import months_pb2 as months_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import series_pb2 as series_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.calls.call import EVERYBODY, Call
 from services.worker.host.market_runtime import MarketRuntime
 
@@ -98,24 +90,24 @@ def _plan_walk(
     return has_reason, actions.get(descriptor), tuple(fields)
 
 
-def _add_digits(amount: types_pb.Money, _recipient: Recipient) -> None:
+def _add_digits(amount: pb.Money, _recipient: Recipient) -> None:
     """Add the currency's number of decimal places, since the log stores only the currency code."""
     amount.digits = get_currency_digits(amount.currency_code)
 
 
-def _add_codes(job: job_pb.Job, recipient: Recipient) -> None:
+def _add_codes(job: pb.Job, recipient: Recipient) -> None:
     """Add the confirmation code to give the courier at each stop. Codes are not stored in the log."""
     if recipient.market is not None:
         for stop in job.stops:
             stop.code = queries.stop_code(recipient.market, job, stop)
 
 
-def _finish_job(job: job_pb.Job, recipient: Recipient) -> None:
+def _finish_job(job: pb.Job, recipient: Recipient) -> None:
     _add_codes(job, recipient)
     job.cash.extend(list_cash_due(job))
 
 
-def _add_client(job: job_pb.Job, recipient: Recipient) -> None:
+def _add_client(job: pb.Job, recipient: Recipient) -> None:
     """Add the client's name and phone number, which are stored in their profile rather than on the job."""
     if recipient.market is None:
         return
@@ -126,12 +118,12 @@ def _add_client(job: job_pb.Job, recipient: Recipient) -> None:
         job.client_phone = profile.phone
 
 
-def _finish_job_for_operator(job: job_pb.Job, recipient: Recipient) -> None:
+def _finish_job_for_operator(job: pb.Job, recipient: Recipient) -> None:
     _finish_job(job, recipient)
     _add_client(job, recipient)
 
 
-def _finish_job_for_courier(job: job_pb.Job, recipient: Recipient) -> None:
+def _finish_job_for_courier(job: pb.Job, recipient: Recipient) -> None:
     _add_client(job, recipient)
     job.ClearField("cash")  # WatchOffers processes each message twice: when queueing it and when sending it
     job.cash.extend(list_cash_due(job))
@@ -141,17 +133,17 @@ def _finish_job_for_courier(job: job_pb.Job, recipient: Recipient) -> None:
         _hide_pay_if_hourly(job, recipient)
 
 
-def _finish_change_for_courier(change: job_pb.JobChange, recipient: Recipient) -> None:
+def _finish_change_for_courier(change: pb.JobChange, recipient: Recipient) -> None:
     privacy.redact_change_for_courier(change, is_held=_holds_job(recipient, change.job_id))
     _hide_pay_if_hourly(change, recipient)
 
 
-def _hide_pay_if_hourly(message: job_pb.Job | job_pb.JobChange, courier: Recipient) -> None:
+def _hide_pay_if_hourly(message: pb.Job | pb.JobChange, courier: Recipient) -> None:
     if courier.market is not None and queries.is_paid_by_hour(courier.market, courier.person_id):
         privacy.hide_pay(message)
 
 
-def _finish_offer_for_courier(offer: offer_pb.Offer, recipient: Recipient) -> None:
+def _finish_offer_for_courier(offer: pb.Offer, recipient: Recipient) -> None:
     if recipient.market is None or not queries.is_open_offer(recipient.market, offer.offer_id):
         privacy.redact_closed_offer(offer)
 
@@ -162,40 +154,40 @@ def _holds_job(courier: Recipient, job_id: str) -> bool:
     return privacy.holds_job(courier.person_id, queries.jobs(courier.market).get(job_id))
 
 
-def _finish_job_for_client(job: job_pb.Job, recipient: Recipient) -> None:
+def _finish_job_for_client(job: pb.Job, recipient: Recipient) -> None:
     _finish_job(job, recipient)
     privacy.redact_job_for_client(job)
 
 
-def _finish_job_for_vendor(job: job_pb.Job, recipient: Recipient) -> None:
+def _finish_job_for_vendor(job: pb.Job, recipient: Recipient) -> None:
     _add_codes(job, recipient)
     job.CopyFrom(privacy.copy_job_for_vendor(job))
 
 
-_FOR_ANY_ROLE: dict[type[Any], Action] = {types_pb.Money: _add_digits, job_pb.Job: _finish_job}
+_FOR_ANY_ROLE: dict[type[Any], Action] = {pb.Money: _add_digits, pb.Job: _finish_job}
 # An event count, or the gap between two sequence numbers, could reveal whether the market has made an offer.
 _WITHOUT_COUNTS: dict[type[Any], Action] = {
-    job_pb.JobSurge: lambda surge, _: surge.ClearField("sequence"),
-    transparency_pb.Decision: lambda decision, _: decision.ClearField("sequence"),
-    pay_pb.StatementLine: lambda line, _: line.ClearField("sequence"),
-    months_pb.Period: lambda period, _: period.ClearField("last_sequence"),
-    transparency_pb.EraseMyDataResponse: lambda erasure, _: erasure.ClearField("events"),
+    pb.JobSurge: lambda surge, _: surge.ClearField("sequence"),
+    pb.Decision: lambda decision, _: decision.ClearField("sequence"),
+    pb.StatementLine: lambda line, _: line.ClearField("sequence"),
+    pb.Period: lambda period, _: period.ClearField("last_sequence"),
+    pb.EraseMyDataResponse: lambda erasure, _: erasure.ClearField("events"),
 }
 # These actions replace those in _FOR_ANY_ROLE, which is why couriers never see the confirmation codes.
 _BY_ROLE: Mapping[Role, dict[type[Any], Action]] = {
     Role.CLIENT: {
-        job_pb.Job: _finish_job_for_client,
-        series_pb.JobSeries: lambda series, _: series.ClearField("pin"),
-        job_pb.JobChange: lambda change, _: privacy.redact_change_for_client(change),
+        pb.Job: _finish_job_for_client,
+        pb.JobSeries: lambda series, _: series.ClearField("pin"),
+        pb.JobChange: lambda change, _: privacy.redact_change_for_client(change),
         **_WITHOUT_COUNTS,
     },
-    Role.OPERATOR: {job_pb.Job: _finish_job_for_operator},
-    Role.VENDOR: {job_pb.Job: _finish_job_for_vendor, **_WITHOUT_COUNTS},
+    Role.OPERATOR: {pb.Job: _finish_job_for_operator},
+    Role.VENDOR: {pb.Job: _finish_job_for_vendor, **_WITHOUT_COUNTS},
     Role.COURIER: {
-        job_pb.Job: _finish_job_for_courier,
-        job_pb.JobChange: _finish_change_for_courier,
-        offer_pb.Offer: _finish_offer_for_courier,
-        rating_pb.Rating: lambda rating, _: privacy.redact_rating_for_courier(rating),
+        pb.Job: _finish_job_for_courier,
+        pb.JobChange: _finish_change_for_courier,
+        pb.Offer: _finish_offer_for_courier,
+        pb.Rating: lambda rating, _: privacy.redact_rating_for_courier(rating),
     },
 }
 
@@ -211,7 +203,7 @@ async def record_accesses(runtime: MarketRuntime, call: Call[Any], response: Mes
     if not people:
         return
 
-    access = events_pb.DataAccessed(
+    access = pb.DataAccessed(
         reader_id=call.caller.person_id,
         role=call.caller.role,
         method=call.method,

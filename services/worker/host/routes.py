@@ -18,8 +18,7 @@ from dispatcher.market.travel.roads import build_route_query
 from geo.travel.models import Profile
 from geo.travel.roads.model import Roads, RoadTimes, RouteQuery
 from geo.units import Point
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from services.routing.router import Router
 
 T = TypeVar("T")
@@ -109,8 +108,8 @@ class Routes:
             roads.routes = router.routes
 
     async def fetch_legs(
-        self, points: Sequence[Point], profile: Profile, job: job_pb.Job | None = None
-    ) -> list[job_pb.RouteLeg]:
+        self, points: Sequence[Point], profile: Profile, job: pb.Job | None = None
+    ) -> list[pb.RouteLeg]:
         """Return a polyline for each pair of consecutive points, from the router if possible or as a straight line.
 
         The legs are fetched sequentially, to keep the router's connections free for pricing.
@@ -126,13 +125,13 @@ class Routes:
             if self.router is not None:
                 line = await self.router.line(build_route_query(start, end, profile, job))
 
-            leg = job_pb.RouteLeg(source=job_pb.TRIP_SOURCE_ROUTER if line else job_pb.TRIP_SOURCE_STRAIGHT_LINE)
+            leg = pb.RouteLeg(source=pb.TRIP_SOURCE_ROUTER if line else pb.TRIP_SOURCE_STRAIGHT_LINE)
             for latitude, longitude in line or (start, end):
                 leg.positions.add(latitude=latitude, longitude=longitude)
             legs.append(leg)
         return legs
 
-    def count_prices(self, events: Iterable[events_pb.Event]) -> None:
+    def count_prices(self, events: Iterable[pb.Event]) -> None:
         """Add the quotes and jobs that the events create to ``prices``."""
         if self.router is None:
             return

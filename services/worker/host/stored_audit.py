@@ -8,7 +8,7 @@ from google.protobuf.message import DecodeError
 
 from dispatcher.log.sql import DATABASE_ERRORS, query
 from dispatcher.log.store import LogReader
-from gig.v1.transparency_service_pb2 import AuditFinding, AuditSummary
+from gig.v1 import pb
 from services.runtime.logs import redact_error
 from services.runtime.tasks import PeriodicTask
 
@@ -32,21 +32,21 @@ class StoredAudit(PeriodicTask):
 
     def __init__(self, reader: LogReader) -> None:
         self._reader = reader
-        self.summary: AuditSummary | None = None
+        self.summary: pb.AuditSummary | None = None
 
     async def work(self) -> None:
         try:
             body = await self._reader.database.fetchval(query("audit_summary"), self._reader.market_id)
-            self.summary = None if body is None else _upgrade(AuditSummary.FromString(body))
+            self.summary = None if body is None else _upgrade(pb.AuditSummary.FromString(body))
         except (DecodeError, *DATABASE_ERRORS) as error:
             log.warning("failed to read the audit result, will retry: %s", redact_error(error))
 
 
-def _upgrade(stored: AuditSummary) -> AuditSummary:
+def _upgrade(stored: pb.AuditSummary) -> pb.AuditSummary:
     """Convert a stored summary to the current test names, dropping version 0.5.0's unreliable take-rate verdict."""
     findings = [finding for finding in stored.findings if finding.test != "rising_take_rate"]
     for finding in findings:
         if finding.test in IN_OTHER_UNITS:
-            finding.CopyFrom(AuditFinding(test=finding.test, verdict=finding.verdict))
+            finding.CopyFrom(pb.AuditFinding(test=finding.test, verdict=finding.verdict))
         finding.test = RENAMED.get(finding.test, finding.test)
-    return AuditSummary(create_time=stored.create_time, findings=findings)
+    return pb.AuditSummary(create_time=stored.create_time, findings=findings)

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from yarl import URL
 
-from gig.v1.courier_service_pb2 import PushSubscription
+from gig.v1 import pb
 
 # The purpose label used to derive the VAPID key's seed from the market's secret.
 VAPID = "vapid key"
@@ -25,7 +25,7 @@ def derive_public_key(seed: bytes) -> bytes:
     return _derive_private_key(seed).public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
 
 
-def seal_message(subscription: PushSubscription, content: bytes, seed: bytes) -> tuple[bytes, dict[str, str]]:
+def seal_message(subscription: pb.PushSubscription, content: bytes, seed: bytes) -> tuple[bytes, dict[str, str]]:
     """Return a message's encrypted body and signed headers. Raise ValueError if a key or URL is invalid."""
     from pywebpush import WebPusher
 

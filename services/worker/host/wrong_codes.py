@@ -9,7 +9,7 @@ from time import monotonic
 
 from dispatcher.core.errors import Exhausted, WrongState
 from dispatcher.market.jobs.proofs import WRONG_CODE
-from gig.v1.courier_service_pb2 import Progress
+from gig.v1 import pb
 
 MAX_WRONG_CODES_PER_MINUTE = 5
 MINUTE_S = 60.0
@@ -27,7 +27,7 @@ class WrongCodes:
         self._attempts: deque[tuple[float, str, str]] = deque()
 
     @contextmanager
-    def attempt(self, courier_id: str, progress: Progress) -> Iterator[None]:
+    def attempt(self, courier_id: str, progress: pb.Progress) -> Iterator[None]:
         """Rate-limit a block that submits a progress report, if the report contains a code.
 
         Raises Exhausted after too many incorrect codes. In-flight attempts count as incorrect, so that concurrent

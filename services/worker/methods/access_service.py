@@ -15,8 +15,7 @@ from dispatcher.core.times import DAY_US, duration_us, timestamp_us
 from dispatcher.market import Market, queries
 from dispatcher.market.people.devices import build_invitation_ended_error
 from dispatcher.market.state.devices import KEY_KINDS
-from gig.v1 import access_service_pb2 as access_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import pb
 from services.calls import device_tokens
 from services.calls.call import Call
 from services.calls.caller import sort_by_precedence
@@ -36,7 +35,7 @@ class AccessService:
         # Codes and API keys are derived from this key, so that a retry returns the same secret. It is never stored.
         self._key = secrets.token_bytes(SECRET_BYTES)
 
-    async def invite_person(self, call: Call[access_pb.InvitePersonRequest]) -> access_pb.InvitePersonResponse:
+    async def invite_person(self, call: Call[pb.InvitePersonRequest]) -> pb.InvitePersonResponse:
         """Create an invitation and return it with its code. The edge adds the link."""
         request = call.request
         request_key = build_request_key(call)
@@ -56,7 +55,7 @@ class AccessService:
         record = await runtime.submit(
             Command(invitation, request_key=request_key), lambda market: _find_created_device(market, request_key)
         )
-        if record is None or record.device.kind != access_pb.DEVICE_KIND_INVITATION:
+        if record is None or record.device.kind != pb.DEVICE_KIND_INVITATION:
             raise build_invitation_ended_error()
 
         code = self._derive_secret(device_tokens.CODE, record.device.device_id)
@@ -71,9 +70,9 @@ class AccessService:
             )
             await runtime.submit(Command(replacement), lambda _market: None)
 
-        return access_pb.InvitePersonResponse(invitation=record.device, code=code)
+        return pb.InvitePersonResponse(invitation=record.device, code=code)
 
-    async def create_key(self, call: Call[access_pb.CreateKeyRequest]) -> access_pb.CreateKeyResponse:
+    async def create_key(self, call: Call[pb.CreateKeyRequest]) -> pb.CreateKeyResponse:
         request = call.request
         request_key = build_request_key(call)
         device_id = random_id(self._runtime.market_id)
@@ -103,16 +102,16 @@ class AccessService:
         if record is not None:
             key = self._derive_secret(prefix, record.device.device_id)
             if device_tokens.hash_token(key) == record.token.token_hash:  # otherwise another process generated it
-                return access_pb.CreateKeyResponse(device=record.device, key=key)
+                return pb.CreateKeyResponse(device=record.device, key=key)
         raise WrongState("KEY_NOT_KEPT", "the key for this request_id cannot be shown again: send a new request_id")
 
-    async def list_devices(self, call: Call[access_pb.ListDevicesRequest]) -> access_pb.ListDevicesResponse:
+    async def list_devices(self, call: Call[pb.ListDevicesRequest]) -> pb.ListDevicesResponse:
         person_devices = await self._runtime.read(
             lambda _market: devices.list_devices(self._runtime, call.request.person_id)
         )
-        return access_pb.ListDevicesResponse(devices=person_devices)
+        return pb.ListDevicesResponse(devices=person_devices)
 
-    async def sign_out(self, call: Call[access_pb.SignOutRequest]) -> access_pb.SignOutResponse:
+    async def sign_out(self, call: Call[pb.SignOutRequest]) -> pb.SignOutResponse:
         request = call.request
         operator_id = call.request.operator_id if call.caller.role == Role.OPERATOR else ""
         if not operator_id:
@@ -122,20 +121,20 @@ class AccessService:
         ended_devices = await devices.sign_out(
             self._runtime, request.person_id, request.device_id, operator_id, build_request_key(call)
         )
-        return access_pb.SignOutResponse(devices=ended_devices)
+        return pb.SignOutResponse(devices=ended_devices)
 
     def _derive_secret(self, prefix: str, device_id: str) -> str:
         check_key = self._runtime.market.derive_key(device_tokens.CHECK_KEY)
         return device_tokens.make(prefix, device_id, keyed_hash(self._key, device_id.encode()), check_key)
 
 
-def _find_created_device(market: Market, request_key: commands.RequestKey) -> snapshot_pb.KeptDevice | None:
+def _find_created_device(market: Market, request_key: commands.RequestKey) -> pb.KeptDevice | None:
     """Return the invitation or API key that a request created, or None if it is no longer valid."""
     record = queries.find_device(market, market.find_subject(request_key) or "", wall_us())
     return None if record is None else copy_message(record)
 
 
-def _check_own_key(market: Market, call: Call[access_pb.SignOutRequest]) -> None:
+def _check_own_key(market: Market, call: Call[pb.SignOutRequest]) -> None:
     """Raise NotFound unless the request specifies one of the caller's own keys, or is a retry."""
     key_ids = [
         device.device_id

@@ -24,8 +24,7 @@ from dispatcher.market.rounds.plan_checks import Plan
 from dispatcher.market.travel.speeds import PROFILES
 from geo.travel.models import Profile
 from geo.units import Point
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.ingest.intake import PendingBatch
 from services.ingest.positions import ClockReading
@@ -48,64 +47,64 @@ class CourierService:
         self._sessions = sessions
         self._connect = connect
 
-    def watch_offers(self, call: Call[courier_pb.WatchOffersRequest]) -> AsyncIterator[courier_pb.WatchOffersResponse]:
+    def watch_offers(self, call: Call[pb.WatchOffersRequest]) -> AsyncIterator[pb.WatchOffersResponse]:
         return stream_offers(self._connect, call)
 
-    async def go_online(self, call: Call[courier_pb.GoOnlineRequest]) -> courier_pb.GoOnlineResponse:
+    async def go_online(self, call: Call[pb.GoOnlineRequest]) -> pb.GoOnlineResponse:
         request = call.request
         command = build_command(self._runtime, call)
         positions = self._runtime.positions
         reading = ClockReading.from_message(request.online, self._runtime.clock.now())
 
-        def view(_market: Market) -> courier_pb.GoOnlineResponse:
+        def view(_market: Market) -> pb.GoOnlineResponse:
             # A new courier has no number until the command is applied.
             if reading is None:
                 positions.expect_another_device(request.courier_id)
             else:
                 positions.read_clock(request.courier_id, reading, first=True)
-            return courier_pb.GoOnlineResponse(courier=positions.courier_view(request.courier_id))
+            return pb.GoOnlineResponse(courier=positions.courier_view(request.courier_id))
 
         return await self._runtime.submit(command, view)
 
-    async def answer_offer(self, call: Call[courier_pb.AnswerOfferRequest]) -> courier_pb.AnswerOfferResponse:
+    async def answer_offer(self, call: Call[pb.AnswerOfferRequest]) -> pb.AnswerOfferResponse:
         courier_id = call.request.courier_id
         answer = call.request.answer
 
-        def view(market: Market) -> courier_pb.AnswerOfferResponse:
+        def view(market: Market) -> pb.AnswerOfferResponse:
             jobs = []
             offer = queries.closed_offer(market, answer.offer_id)
-            if offer is not None and answer.answer == courier_pb.ANSWER_ACCEPT:
+            if offer is not None and answer.answer == pb.ANSWER_ACCEPT:
                 jobs = [queries.job(market, job_id) for job_id in offer.job_ids if job_id in queries.jobs(market)]
             own_jobs = [job for job in jobs if courier_id in (job.courier_id, job.reservation.courier_id)]
 
             courier = None
             if courier_id in queries.couriers(market):
                 courier = self._runtime.positions.courier_view(courier_id)
-            return courier_pb.AnswerOfferResponse(jobs=own_jobs, courier=courier)
+            return pb.AnswerOfferResponse(jobs=own_jobs, courier=courier)
 
         return await self._runtime.submit(build_command(self._runtime, call), view)
 
-    async def report_progress(self, call: Call[courier_pb.ReportProgressRequest]) -> courier_pb.ReportProgressResponse:
+    async def report_progress(self, call: Call[pb.ReportProgressRequest]) -> pb.ReportProgressResponse:
         command = build_command(self._runtime, call)
         job_id = call.request.progress.job_id
 
-        def view(market: Market) -> courier_pb.ReportProgressResponse:
+        def view(market: Market) -> pb.ReportProgressResponse:
             if market.find_subject(command.request_key):
-                return courier_pb.ReportProgressResponse(job=queries.jobs(market).get(job_id))
-            return courier_pb.ReportProgressResponse(
+                return pb.ReportProgressResponse(job=queries.jobs(market).get(job_id))
+            return pb.ReportProgressResponse(
                 job=_find_own_job(market, job_id, call.request.courier_id), waits_for_desk=True
             )
 
         with self._runtime.wrong_codes.attempt(call.request.courier_id, call.request.progress):
             return await self._runtime.submit(command, view)
 
-    async def reprice_ride(self, call: Call[courier_pb.RepriceRideRequest]) -> courier_pb.RepriceRideResponse:
+    async def reprice_ride(self, call: Call[pb.RepriceRideRequest]) -> pb.RepriceRideResponse:
         request = call.request
-        response = await write(courier_pb.RepriceRideResponse, self._runtime, call)
+        response = await write(pb.RepriceRideResponse, self._runtime, call)
         response.waits_for_desk = queries.has_late_report(self._runtime.market, request.job_id, request.courier_id)
         return response
 
-    async def request_advice(self, call: Call[courier_pb.RequestAdviceRequest]) -> courier_pb.RequestAdviceResponse:
+    async def request_advice(self, call: Call[pb.RequestAdviceRequest]) -> pb.RequestAdviceResponse:
         runtime = self._runtime
         courier_id = call.request.courier_id
         language = await load_language(call)
@@ -123,13 +122,13 @@ class CourierService:
             request_key=build_request_key(call),
         )
 
-        def view(market: Market) -> courier_pb.RequestAdviceResponse:
+        def view(market: Market) -> pb.RequestAdviceResponse:
             advice = queries.open_advice(market, courier_id)
-            return courier_pb.RequestAdviceResponse(advice=advice, text=sentences.describe_advice(advice, language))
+            return pb.RequestAdviceResponse(advice=advice, text=sentences.describe_advice(advice, language))
 
         return await runtime.submit(command, view)
 
-    async def add_proof(self, call: Call[courier_pb.AddProofRequest]) -> courier_pb.AddProofResponse:
+    async def add_proof(self, call: Call[pb.AddProofRequest]) -> pb.AddProofResponse:
         runtime = self._runtime
         request = call.request
 
@@ -137,7 +136,7 @@ class CourierService:
         if not media_type:
             raise InvalidField("content", "must be a JPEG, PNG or WebP image", "MEDIA_TYPE")
 
-        proof = job_pb.ProofFile(
+        proof = pb.ProofFile(
             kind=request.kind,
             sha256=hashlib.sha256(request.content).hexdigest(),
             media_type=media_type,
@@ -159,12 +158,10 @@ class CourierService:
         )
         return await runtime.submit(
             command,
-            lambda market: courier_pb.AddProofResponse(job=_find_own_job(market, request.job_id, request.courier_id)),
+            lambda market: pb.AddProofResponse(job=_find_own_job(market, request.job_id, request.courier_id)),
         )
 
-    async def report_locations(
-        self, call: Call[courier_pb.ReportLocationsRequest]
-    ) -> courier_pb.ReportLocationsResponse:
+    async def report_locations(self, call: Call[pb.ReportLocationsRequest]) -> pb.ReportLocationsResponse:
         runtime = self._runtime
         courier_id = call.request.courier_id
         batch = call.request.locations
@@ -174,7 +171,7 @@ class CourierService:
             # A tracker is unaware of shifts, so it also uploads positions recorded while the courier was off duty.
             taken_us = timestamp_us(batch.start_time) + runtime.positions.clock_offset_us(courier_id)
             if not queries.works_since(runtime.market, courier_id, taken_us):
-                return courier_pb.ReportLocationsResponse()
+                return pb.ReportLocationsResponse()
             runtime.positions.record_contact(courier_id, from_tracker=True)
 
         queries.courier(runtime.market, courier_id)  # raises NotFound
@@ -182,7 +179,7 @@ class CourierService:
             raise WrongState("COURIER_OFFLINE", "the courier is offline or on a break", courier_id=courier_id)
 
         refusals: list[BatchRefusal] = []
-        ignored: list[courier_pb.RefusedPositions] = []
+        ignored: list[pb.RefusedPositions] = []
         number = queries.courier_number(runtime.market, courier_id)
         runtime.positions.intake.add(
             PendingBatch(
@@ -203,17 +200,15 @@ class CourierService:
 
         interval_us = runtime.choose_upload_interval_us(courier_id)
         self._sessions.note_upload_interval(courier_id, interval_us)
-        return courier_pb.ReportLocationsResponse(
+        return pb.ReportLocationsResponse(
             accepted=accepted, refused=refused, upload_interval=duration(interval_us) if interval_us else None
         )
 
-    async def get_push_key(self, _call: Call[courier_pb.GetPushKeyRequest]) -> courier_pb.GetPushKeyResponse:
+    async def get_push_key(self, _call: Call[pb.GetPushKeyRequest]) -> pb.GetPushKeyResponse:
         seed = await self._runtime.read(lambda market: market.derive_key(VAPID))
-        return courier_pb.GetPushKeyResponse(public_key=derive_public_key(seed))
+        return pb.GetPushKeyResponse(public_key=derive_public_key(seed))
 
-    async def set_push_subscription(
-        self, call: Call[courier_pb.SetPushSubscriptionRequest]
-    ) -> courier_pb.SetPushSubscriptionResponse:
+    async def set_push_subscription(self, call: Call[pb.SetPushSubscriptionRequest]) -> pb.SetPushSubscriptionResponse:
         pushes = self._runtime.pushes
         request = call.request
         if request.HasField("subscription"):
@@ -225,13 +220,13 @@ class CourierService:
         await self._runtime.read(lambda _market: None)
         if request.test:
             pushes.send(request.courier_id, Alert.TEST)
-        return courier_pb.SetPushSubscriptionResponse()
+        return pb.SetPushSubscriptionResponse()
 
-    async def get_plan_route(self, call: Call[courier_pb.GetPlanRouteRequest]) -> courier_pb.GetPlanRouteResponse:
+    async def get_plan_route(self, call: Call[pb.GetPlanRouteRequest]) -> pb.GetPlanRouteResponse:
         courier_id = call.request.courier_id
         runtime = self._runtime
 
-        def view(market: Market) -> tuple[courier_pb.Courier, list[Point]]:
+        def view(market: Market) -> tuple[pb.Courier, list[Point]]:
             courier = runtime.positions.courier_view(courier_id)
             position = runtime.positions.seen(courier_id)
             call.report(*(queries.job(market, job_id).client_id for job_id in courier.job_ids))
@@ -242,9 +237,9 @@ class CourierService:
 
         courier, points = await runtime.read(view)
         legs = await runtime.routes.fetch_legs(points, PROFILES.get(courier.profile.vehicle_type, Profile.CAR))
-        return courier_pb.GetPlanRouteResponse(plan=courier.plan, legs=legs)
+        return pb.GetPlanRouteResponse(plan=courier.plan, legs=legs)
 
-    async def get_run(self, call: Call[courier_pb.GetRunRequest]) -> courier_pb.GetRunResponse:
+    async def get_run(self, call: Call[pb.GetRunRequest]) -> pb.GetRunResponse:
         courier_id = call.request.courier_id
         runtime = self._runtime
         language = await load_language(call)
@@ -257,9 +252,9 @@ class CourierService:
 
         run = await asyncio.to_thread(await runtime.read(prepare))
 
-        def view(market: Market) -> courier_pb.GetRunResponse:
+        def view(market: Market) -> pb.GetRunResponse:
             job_ids = dict.fromkeys(stop.job_id for stop in run.stops if stop.job_id in queries.jobs(market))
-            return courier_pb.GetRunResponse(
+            return pb.GetRunResponse(
                 stops=run.stops,
                 jobs=[queries.job(market, job_id) for job_id in job_ids],
                 warnings=describe_misfits(run.violations, Narrator(market, language)),
@@ -267,18 +262,18 @@ class CourierService:
 
         return await runtime.read(view)
 
-    async def get_courier(self, call: Call[courier_pb.GetCourierRequest]) -> courier_pb.GetCourierResponse:
+    async def get_courier(self, call: Call[pb.GetCourierRequest]) -> pb.GetCourierResponse:
         courier_id = call.request.courier_id
 
-        def view(market: Market) -> courier_pb.GetCourierResponse:
+        def view(market: Market) -> pb.GetCourierResponse:
             admission = queries.find_admission(market, courier_id)
             violations = queries.admission_problems(market, courier_id, self._runtime.clock.now())
             reserved_jobs = queries.reserved_jobs(market, courier_id)
             reservation_offers = map(copy_offer_for_courier, queries.reservation_offers(market, courier_id))
 
             if queries.couriers(market).get(courier_id) is None and courier_id in queries.new_couriers(market):
-                new_courier = courier_pb.Courier(courier_id=courier_id, state=courier_pb.COURIER_STATE_OFFLINE)
-                return courier_pb.GetCourierResponse(
+                new_courier = pb.Courier(courier_id=courier_id, state=pb.COURIER_STATE_OFFLINE)
+                return pb.GetCourierResponse(
                     courier=new_courier,
                     admission=admission,
                     admission_faults=violations,
@@ -290,7 +285,7 @@ class CourierService:
             courier = self._runtime.positions.courier_view(courier_id)
             offer = queries.offers(market).get(courier.offer_id)
             quiet_us = queries.quiet_since_us(market, courier_id, self._runtime.clock.now())
-            response = courier_pb.GetCourierResponse(
+            response = pb.GetCourierResponse(
                 courier=courier,
                 quiet_since=timestamp(quiet_us) if quiet_us else None,
                 offer=copy_offer_for_courier(offer) if offer is not None else None,
@@ -310,7 +305,7 @@ class CourierService:
         return await self._runtime.read(view)
 
 
-def _find_own_job(market: Market, job_id: str, courier_id: str) -> job_pb.Job | None:
+def _find_own_job(market: Market, job_id: str, courier_id: str) -> pb.Job | None:
     """Return an in-memory job if it is still assigned to this courier, and otherwise None."""
     job = queries.jobs(market).get(job_id)
     if job is None or job.courier_id != courier_id or not job.HasField("assign_time"):

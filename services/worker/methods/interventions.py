@@ -17,9 +17,7 @@ from dispatcher.market.job_model.lifecycle import QUOTED, SCHEDULED, TERMINAL
 from dispatcher.market.job_model.stops import FIRST, get_route
 from dispatcher.market.rounds.plan_checks import Plan
 from geo.zones.zone_set import ZoneSet
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import operations_service_pb2 as operations_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.worker.host.idempotency import build_request_key
 from services.worker.host.market_runtime import MarketRuntime
@@ -31,7 +29,7 @@ from services.worker.methods.writes import build_command
 _NOT_IN_PROGRESS = TERMINAL | {QUOTED}
 
 
-def select_jobs(market: Market, selection: operations_pb.JobSelection) -> list[str]:
+def select_jobs(market: Market, selection: pb.JobSelection) -> list[str]:
     """Return the IDs of the active jobs that match every field in the selection, oldest first.
 
     Raises InvalidField if the selection is empty, and NotFound if its zone does not exist.
@@ -46,7 +44,7 @@ def select_jobs(market: Market, selection: operations_pb.JobSelection) -> list[s
     return [job.job_id for job in sorted(jobs, key=lambda job: (timestamp_us(job.place_time), job.job_id))]
 
 
-def _get_courier_jobs(market: Market, courier_id: str) -> Iterable[job_pb.Job]:
+def _get_courier_jobs(market: Market, courier_id: str) -> Iterable[pb.Job]:
     """Return the jobs assigned or offered to a courier, including in a wave, or all jobs if the ID is empty."""
     jobs = queries.jobs(market).values()
     if not courier_id:
@@ -57,7 +55,7 @@ def _get_courier_jobs(market: Market, courier_id: str) -> Iterable[job_pb.Job]:
     return (job for job in jobs if job.courier_id == courier_id or job.job_id in offered_ids)
 
 
-def _matches(job: job_pb.Job, selection: operations_pb.JobSelection, zones: ZoneSet) -> bool:
+def _matches(job: pb.Job, selection: pb.JobSelection, zones: ZoneSet) -> bool:
     """Return whether a job matches the selection, running the cheapest checks first."""
     if job.state in _NOT_IN_PROGRESS:
         return False
@@ -68,12 +66,12 @@ def _matches(job: job_pb.Job, selection: operations_pb.JobSelection, zones: Zone
     return not selection.zone or _begins_in(job, selection.zone, zones)
 
 
-def _has_text(job: job_pb.Job, text: str) -> bool:
+def _has_text(job: pb.Job, text: str) -> bool:
     values = (job.job_id, job.client_id, job.courier_id, job.vendor_id, *(stop.place.label for stop in get_route(job)))
     return any(text in value.casefold() for value in values)
 
 
-def _begins_in(job: job_pb.Job, name: str, zones: ZoneSet) -> bool:
+def _begins_in(job: pb.Job, name: str, zones: ZoneSet) -> bool:
     """Return whether the job's pickup is in the named zone."""
     pickup = job.stops[FIRST].place.position
     return any(zone.name == name for zone in zones.at(pickup.latitude, pickup.longitude))
@@ -87,23 +85,21 @@ MAX_ITEMS = 500
 BATCH_SIZE = 20
 # Only this many results include their job, to keep the response within the message size limit.
 MAX_RESULTS_WITH_JOB = 100
-ADJUST_PAY = transparency_pb.INTERVENTION_KIND_ADJUST_PAY
-REFUND = transparency_pb.INTERVENTION_KIND_REFUND
-END_SHIFT = transparency_pb.INTERVENTION_KIND_END_SHIFT
-_PINNING = (transparency_pb.INTERVENTION_KIND_ASSIGN_JOB, transparency_pb.INTERVENTION_KIND_REASSIGN_JOB)
+ADJUST_PAY = pb.INTERVENTION_KIND_ADJUST_PAY
+REFUND = pb.INTERVENTION_KIND_REFUND
+END_SHIFT = pb.INTERVENTION_KIND_END_SHIFT
+_PINNING = (pb.INTERVENTION_KIND_ASSIGN_JOB, pb.INTERVENTION_KIND_REASSIGN_JOB)
 _ABOUT_COURIERS = frozenset(
     {
-        transparency_pb.INTERVENTION_KIND_SEND_NOTICE,
-        transparency_pb.INTERVENTION_KIND_HAND_OVER_ROUTE,
+        pb.INTERVENTION_KIND_SEND_NOTICE,
+        pb.INTERVENTION_KIND_HAND_OVER_ROUTE,
         END_SHIFT,
         ADJUST_PAY,
     }
 )
 
 
-async def intervene_in_each(
-    runtime: MarketRuntime, call: Call[operations_pb.InterveneRequest]
-) -> operations_pb.InterveneResponse:
+async def intervene_in_each(runtime: MarketRuntime, call: Call[pb.InterveneRequest]) -> pb.InterveneResponse:
     """Apply the intervention to each item. A rejected item does not affect the others.
 
     Raises MarketUnavailable if the market stops partway through. Retrying the request resumes where it left off.
@@ -117,7 +113,7 @@ async def intervene_in_each(
     )
     handle = _preview if request.preview else _act
 
-    results: list[operations_pb.InterventionResult] = []
+    results: list[pb.InterventionResult] = []
     item_ids = items[:MAX_ITEMS]
     for start in range(0, len(item_ids), BATCH_SIZE):
         batch = item_ids[start : start + BATCH_SIZE]
@@ -125,16 +121,14 @@ async def intervene_in_each(
 
     for result in results[MAX_RESULTS_WITH_JOB:]:
         result.ClearField("job")
-    return operations_pb.InterveneResponse(
+    return pb.InterveneResponse(
         results=results + refusals,
         left_out=max(len(items) - MAX_ITEMS, 0),
         warnings=await _check_runs(runtime, call, [result.id for result in results if not result.error]),
     )
 
 
-async def _check_runs(
-    runtime: MarketRuntime, call: Call[operations_pb.InterveneRequest], done_ids: Sequence[str]
-) -> list[str]:
+async def _check_runs(runtime: MarketRuntime, call: Call[pb.InterveneRequest], done_ids: Sequence[str]) -> list[str]:
     """Return warnings about conflicts in the courier's itineraries caused by the jobs that the request pins."""
     request = call.request
     courier_id = request.assignment.courier_id
@@ -157,7 +151,7 @@ async def _check_runs(
     return describe_misfits(violations, Narrator(runtime.market, language))
 
 
-def select_items(market: Market, request: operations_pb.InterveneRequest) -> list[str]:
+def select_items(market: Market, request: pb.InterveneRequest) -> list[str]:
     """Return the target job or courier IDs. Raise InvalidField unless exactly one field specifies the targets."""
     is_set = {
         "job_ids": bool(request.job_ids),
@@ -190,9 +184,7 @@ def select_items(market: Market, request: operations_pb.InterveneRequest) -> lis
     return courier_ids
 
 
-def _refuse_jobs_without_courier(
-    market: Market, request: operations_pb.InterveneRequest
-) -> list[operations_pb.InterventionResult]:
+def _refuse_jobs_without_courier(market: Market, request: pb.InterveneRequest) -> list[pb.InterventionResult]:
     """Return an error result for each listed job that has no courier, if the intervention targets couriers."""
     if request.kind not in _ABOUT_COURIERS:
         return []
@@ -203,16 +195,14 @@ def _refuse_jobs_without_courier(
     return [_build_refusal(job_id, error) for job_id, job in jobs.items() if job is None or not job.courier_id]
 
 
-async def _act(
-    runtime: MarketRuntime, call: Call[operations_pb.InterveneRequest], item_id: str
-) -> operations_pb.InterventionResult:
+async def _act(runtime: MarketRuntime, call: Call[pb.InterveneRequest], item_id: str) -> pb.InterventionResult:
     call_key = build_request_key(call)
     # Each item has its own idempotency key, so that a retry only processes the remaining items.
     item_key = call_key._replace(name=(item_id, *call_key.name))
     kind = call.request.kind
 
-    def view(market: Market) -> operations_pb.InterventionResult:
-        return operations_pb.InterventionResult(
+    def view(market: Market) -> pb.InterventionResult:
+        return pb.InterventionResult(
             id=item_id,
             job=None if kind in _ABOUT_COURIERS else queries.jobs(market).get(item_id),
             courier=market.courier_view(item_id) if kind == END_SHIFT else None,
@@ -231,20 +221,18 @@ async def _act(
     return result
 
 
-async def _preview(
-    runtime: MarketRuntime, call: Call[operations_pb.InterveneRequest], item_id: str
-) -> operations_pb.InterventionResult:
+async def _preview(runtime: MarketRuntime, call: Call[pb.InterveneRequest], item_id: str) -> pb.InterventionResult:
     """Describe the effects that the intervention would have on an item, without applying it."""
     language = await load_language(call)
 
-    def describe(command: Command) -> operations_pb.InterventionResult:
+    def describe(command: Command) -> pb.InterventionResult:
         events = runtime.preview(command)
         for event in events:
             intervention = event.operator_acted.intervention
             call.report(*(person_id for person_id in (intervention.client_id, intervention.courier_id) if person_id))
 
         narrator = Narrator(runtime.market, language, command.past.job if command.past else None)
-        result = operations_pb.InterventionResult(id=item_id, effects=describe_effects(events, narrator))
+        result = pb.InterventionResult(id=item_id, effects=describe_effects(events, narrator))
         call.report(*narrator.ids)
         return result
 
@@ -257,14 +245,14 @@ async def _preview(
         return _build_refusal(item_id, error)
 
 
-def _build_refusal(item_id: str, error: DispatchError) -> operations_pb.InterventionResult:
+def _build_refusal(item_id: str, error: DispatchError) -> pb.InterventionResult:
     if isinstance(error, MarketUnavailable):
         raise error
 
     constraints = []
     if error.reason == "PLAN_VIOLATIONS":
         constraints = error.metadata.get("constraints", "").split(", ")
-    return operations_pb.InterventionResult(
+    return pb.InterventionResult(
         id=item_id,
         error=error.message,
         error_reason=error.reason,

@@ -18,7 +18,7 @@ from dispatcher.log.tree.checkpoints import Signer
 from dispatcher.log.tree.leaves import build_leaf, derive_signer
 from dispatcher.log.tree.receipts import build_attribution
 from dispatcher.market import queries
-from gig.v1 import log_service_pb2 as log_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.runtime.logs import redact_error
 from services.runtime.tasks import end_tasks
@@ -56,18 +56,18 @@ class LogService:
         """Cancel any sealing in progress. The next request resumes it."""
         await end_tasks([self._seal_task] if self._seal_task else [])
 
-    async def get_checkpoint(self, call: Call[log_pb.GetCheckpointRequest]) -> log_pb.GetCheckpointResponse:
+    async def get_checkpoint(self, call: Call[pb.GetCheckpointRequest]) -> pb.GetCheckpointResponse:
         size, signer = await self._wait_until_sealed()
         root, consistency = await self._fetch_root(size, call.request.known_size)
         rewinds = await self._store.pool.fetch(query("rewinds"), self._runtime.market_id, call.request.known_size)
-        return log_pb.GetCheckpointResponse(
+        return pb.GetCheckpointResponse(
             checkpoint=signer.checkpoint(size, root),
             verifier_key=signer.verifier_key,
             consistency=consistency,
-            rewinds=[log_pb.LogRewind(**row) for row in rewinds],
+            rewinds=[pb.LogRewind(**row) for row in rewinds],
         )
 
-    async def get_receipt(self, call: Call[log_pb.GetReceiptRequest]) -> log_pb.GetReceiptResponse:
+    async def get_receipt(self, call: Call[pb.GetReceiptRequest]) -> pb.GetReceiptResponse:
         request = call.request
         runtime = self._runtime
         start, end = await asyncio.to_thread(parse_period, request, queries.time_zone(runtime.market))
@@ -83,16 +83,16 @@ class LogService:
 
         size, signer = await self._wait_until_sealed()
         root, consistency = await self._fetch_root(size, request.known_size)
-        receipt = log_pb.Receipt(
+        receipt = pb.Receipt(
             checkpoint=signer.checkpoint(size, root), verifier_key=signer.verifier_key, worker_id=request.worker_id
         )
 
         for first in range(0, len(sequences), PROOF_BATCH_SIZE):
             await self._add_entries(receipt, sequences[first : first + PROOF_BATCH_SIZE], size)
         receipt.attribution = signer.sign(build_attribution(receipt))
-        return log_pb.GetReceiptResponse(receipt=receipt, consistency=consistency)
+        return pb.GetReceiptResponse(receipt=receipt, consistency=consistency)
 
-    async def _add_entries(self, receipt: log_pb.Receipt, sequences: Sequence[int], size: int) -> None:
+    async def _add_entries(self, receipt: pb.Receipt, sequences: Sequence[int], size: int) -> None:
         events = await self._store.read_among(sequences)
         chains = await stored.fetch_chains(self._store, sequences)
         paths = [merkle.inclusion_path(event.sequence - 1, size) for event in events]

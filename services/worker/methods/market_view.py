@@ -14,19 +14,18 @@ from dispatcher.measures.catalogue.automation.etas import ExpectedTimes, TimeErr
 from dispatcher.measures.catalogue.automation.review_work import ReviewWork
 from dispatcher.measures.catalogue.market import ClientWaits, Rounds
 from dispatcher.pricing.tariffs import saturate
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.worker.host.market_runtime import MarketRuntime
 
 
-def build_market_view(runtime: MarketRuntime) -> oversight_pb.MarketView:
+def build_market_view(runtime: MarketRuntime) -> pb.MarketView:
     measures = runtime.measures
     now = runtime.clock.now()
     records = measures.records
     waits = measures[ClientWaits]
     offers = dict(records.offers.outcomes) | {"open": len(records.offers.open)}
 
-    view = oversight_pb.MarketView(
+    view = pb.MarketView(
         market_id=runtime.market_id,
         time=timestamp(now),
         time_zone=records.policy.time_zone,
@@ -50,7 +49,7 @@ def build_market_view(runtime: MarketRuntime) -> oversight_pb.MarketView:
     last = measures[Rounds].last
     if last is not None:
         view.last_round.CopyFrom(
-            oversight_pb.LastRound(
+            pb.LastRound(
                 sequence=last.sequence,
                 time=timestamp(last.time_us),
                 jobs=last.jobs,
@@ -63,10 +62,10 @@ def build_market_view(runtime: MarketRuntime) -> oversight_pb.MarketView:
     return view
 
 
-def _summarise_reviews(runtime: MarketRuntime) -> oversight_pb.ReviewWork:
+def _summarise_reviews(runtime: MarketRuntime) -> pb.ReviewWork:
     work = runtime.measures[ReviewWork]
     hours = work.seconds / 3600
-    return oversight_pb.ReviewWork(
+    return pb.ReviewWork(
         opened=work.opened,
         decided=work.decided,
         opinions=work.opinions,
@@ -77,15 +76,15 @@ def _summarise_reviews(runtime: MarketRuntime) -> oversight_pb.ReviewWork:
     )
 
 
-def _to_money(runtime: MarketRuntime, minor_units: int) -> types_pb.Money:
-    return types_pb.Money(minor_units=saturate(minor_units), currency_code=runtime.measures.records.policy.currency)
+def _to_money(runtime: MarketRuntime, minor_units: int) -> pb.Money:
+    return pb.Money(minor_units=saturate(minor_units), currency_code=runtime.measures.records.policy.currency)
 
 
-def _count_decisions(measures: Measures) -> list[oversight_pb.DecisionCount]:
+def _count_decisions(measures: Measures) -> list[pb.DecisionCount]:
     decisions = measures[Decisions]
     totals = decisions.counts
     return [
-        oversight_pb.DecisionCount(
+        pb.DecisionCount(
             kind=kind,
             by_rule=totals[f"{kind}/rule"],
             by_solver=totals[f"{kind}/solver"],
@@ -96,12 +95,12 @@ def _count_decisions(measures: Measures) -> list[oversight_pb.DecisionCount]:
     ]
 
 
-def _to_state_counts(counts: Mapping[str, int]) -> list[oversight_pb.StateCount]:
-    return [oversight_pb.StateCount(state=state, count=count) for state, count in sorted(counts.items())]
+def _to_state_counts(counts: Mapping[str, int]) -> list[pb.StateCount]:
+    return [pb.StateCount(state=state, count=count) for state, count in sorted(counts.items())]
 
 
-def _to_distribution(histogram: Histogram) -> oversight_pb.Distribution:
-    return oversight_pb.Distribution(
+def _to_distribution(histogram: Histogram) -> pb.Distribution:
+    return pb.Distribution(
         count=histogram.count,
         mean=_to_duration(histogram.mean),
         p50=_to_duration(histogram.quantile(0.5)),
@@ -109,8 +108,8 @@ def _to_distribution(histogram: Histogram) -> oversight_pb.Distribution:
     )
 
 
-def _to_time_error(errors: TimeErrors) -> oversight_pb.TimeError:
-    return oversight_pb.TimeError(
+def _to_time_error(errors: TimeErrors) -> pb.TimeError:
+    return pb.TimeError(
         count=errors.absolute.count,
         mean_absolute=_to_duration(errors.mean_absolute_s or 0),
         bias=_to_duration(errors.bias_s or 0),

@@ -13,7 +13,7 @@ from dispatcher.log.sql import query
 from dispatcher.log.store import LogStore, open_pool
 from dispatcher.market.job_model import lifecycle
 from geo.travel.roads.model import Roads, RoadTimes
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from services.runtime.warm_process import WarmProcess
 from services.worker.recovery.snapshots import restore_latest
 
@@ -32,7 +32,7 @@ class NoOffers:
         self._table = table
         self._process = process
 
-    async def explain(self, market_id: str, job_id: str, courier_id: str) -> transparency_pb.ExplainNoOfferResponse:
+    async def explain(self, market_id: str, job_id: str, courier_id: str) -> pb.ExplainNoOfferResponse:
         """Return how the courier fared in each of the job's rounds. Raise NotFound if the job does not exist."""
         try:
             body = await self._process.run(explain_no_offer, self._dsn, market_id, job_id, courier_id, self._table)
@@ -41,7 +41,7 @@ class NoOffers:
 
         if body is None:
             raise NotFound("job", job_id)
-        response: transparency_pb.ExplainNoOfferResponse = transparency_pb.ExplainNoOfferResponse.FromString(body)
+        response: pb.ExplainNoOfferResponse = pb.ExplainNoOfferResponse.FromString(body)
         return response
 
 
@@ -58,7 +58,7 @@ async def _explain(dsn: str, market_id: str, job_id: str, courier_id: str, table
 
 async def _explain_from_log(
     store: LogStore, job_id: str, courier_id: str, table: RoadTimes | None
-) -> transparency_pb.ExplainNoOfferResponse | None:
+) -> pb.ExplainNoOfferResponse | None:
     """Return how the courier fared in each of the job's rounds, or None if the job does not exist.
 
     The log is replayed from the event that queued the job. Only the rounds' sequence numbers are kept in memory,

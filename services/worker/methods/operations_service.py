@@ -9,8 +9,7 @@ from dispatcher.core.times import timestamp_us
 from dispatcher.languages.reasons import write_sentences
 from dispatcher.market import Market, queries
 from dispatcher.pricing.tariffs import Shipment, build_surcharge_lines, fill_price, to_rates
-from gig.v1 import operations_service_pb2 as operations_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.methods.interventions import intervene_in_each
@@ -23,17 +22,15 @@ class OperationsService:
     def __init__(self, runtime: MarketRuntime) -> None:
         self._runtime = runtime
 
-    async def list_open_accounts(
-        self, call: Call[operations_pb.ListOpenAccountsRequest]
-    ) -> operations_pb.ListOpenAccountsResponse:
-        def sort_key(account: types_pb.AccountBalance) -> TimeKey:
+    async def list_open_accounts(self, call: Call[pb.ListOpenAccountsRequest]) -> pb.ListOpenAccountsResponse:
+        def sort_key(account: pb.AccountBalance) -> TimeKey:
             return timestamp_us(account.open_time), pack((account.person_id, str(account.account))).hex()
 
-        def view(market: Market) -> operations_pb.ListOpenAccountsResponse:
+        def view(market: Market) -> pb.ListOpenAccountsResponse:
             accounts = (account for by_kind in queries.open_accounts(market).values() for account in by_kind.values())
             page, token = page_by_time(accounts, sort_key, call.request.page_size, call.request.page_token)
 
-            response = operations_pb.ListOpenAccountsResponse(accounts=page, next_page_token=token)
+            response = pb.ListOpenAccountsResponse(accounts=page, next_page_token=token)
             for account in response.accounts:
                 if account.person_id in queries.postponed_erasures(market):
                     account.postponed_erasure.CopyFrom(queries.balance(market, account.person_id).postponed_erasure)
@@ -41,15 +38,13 @@ class OperationsService:
 
         return await self._runtime.read(view)
 
-    async def settle_account(self, call: Call[operations_pb.SettleAccountRequest]) -> Message:
+    async def settle_account(self, call: Call[pb.SettleAccountRequest]) -> Message:
         async with self._runtime.settlements:
-            return await write(operations_pb.SettleAccountResponse, self._runtime, call)
+            return await write(pb.SettleAccountResponse, self._runtime, call)
 
-    async def preview_tariff(
-        self, call: Call[operations_pb.PreviewTariffRequest]
-    ) -> operations_pb.PreviewTariffResponse:
+    async def preview_tariff(self, call: Call[pb.PreviewTariffRequest]) -> pb.PreviewTariffResponse:
         tariff = call.request.tariff
-        response = operations_pb.PreviewTariffResponse()
+        response = pb.PreviewTariffResponse()
         rates = to_rates(tariff, queries.policy(self._runtime.market).currency_code)
 
         for job in call.request.examples:
@@ -60,21 +55,17 @@ class OperationsService:
         write_sentences(response, await load_language(call))
         return response
 
-    async def get_client_tariff(
-        self, call: Call[operations_pb.GetClientTariffRequest]
-    ) -> operations_pb.GetClientTariffResponse:
+    async def get_client_tariff(self, call: Call[pb.GetClientTariffRequest]) -> pb.GetClientTariffResponse:
         client_id = call.request.client_id
         return await self._runtime.read(
-            lambda market: operations_pb.GetClientTariffResponse(tariff=queries.client_tariff(market, client_id))
+            lambda market: pb.GetClientTariffResponse(tariff=queries.client_tariff(market, client_id))
         )
 
-    async def get_client_limits(
-        self, call: Call[operations_pb.GetClientLimitsRequest]
-    ) -> operations_pb.GetClientLimitsResponse:
+    async def get_client_limits(self, call: Call[pb.GetClientLimitsRequest]) -> pb.GetClientLimitsResponse:
         client_id = call.request.client_id
         return await self._runtime.read(
-            lambda market: operations_pb.GetClientLimitsResponse(status=queries.client_limit_status(market, client_id))
+            lambda market: pb.GetClientLimitsResponse(status=queries.client_limit_status(market, client_id))
         )
 
-    async def intervene(self, call: Call[operations_pb.InterveneRequest]) -> operations_pb.InterveneResponse:
+    async def intervene(self, call: Call[pb.InterveneRequest]) -> pb.InterveneResponse:
         return await intervene_in_each(self._runtime, call)

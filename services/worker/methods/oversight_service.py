@@ -22,8 +22,7 @@ from dispatcher.policy.document import diff_policies
 from dispatcher.policy.merging import find_base
 from geo.zones.documents import BYTE_ORDER_MARK, MAX_LISTED_VIOLATIONS
 from geo.zones.geojson import keep_omitted_zones
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.runtime.steps import Steps
 from services.worker.attention.items import AttentionList, find_people_concerned, urgency_key
@@ -42,9 +41,9 @@ from services.worker.methods.writes import build_command
 from services.worker.methods.zones import ZoneReader, fetch_zones, preview_zones
 
 
-def _list_differences(before: policy_pb.Policy, after: policy_pb.Policy) -> list[oversight_pb.PolicyDifference]:
+def _list_differences(before: pb.Policy, after: pb.Policy) -> list[pb.PolicyDifference]:
     return [
-        oversight_pb.PolicyDifference(parameter=parameter, before=old, after=new, meaning=meaning)
+        pb.PolicyDifference(parameter=parameter, before=old, after=new, meaning=meaning)
         for parameter, old, new, meaning in diff_policies(before, after)
     ]
 
@@ -64,13 +63,13 @@ class OversightService:
         self._previews = previews
         self._attention = AttentionList(overview)
 
-    async def get_market(self, _call: Call[oversight_pb.GetMarketRequest]) -> oversight_pb.GetMarketResponse:
-        return oversight_pb.GetMarketResponse(market=build_market_view(self._runtime))
+    async def get_market(self, _call: Call[pb.GetMarketRequest]) -> pb.GetMarketResponse:
+        return pb.GetMarketResponse(market=build_market_view(self._runtime))
 
-    async def get_policy(self, call: Call[oversight_pb.GetPolicyRequest]) -> oversight_pb.GetPolicyResponse:
+    async def get_policy(self, call: Call[pb.GetPolicyRequest]) -> pb.GetPolicyResponse:
         language = await load_language(call)
         response = await self._runtime.read(
-            lambda market: oversight_pb.GetPolicyResponse(
+            lambda market: pb.GetPolicyResponse(
                 policy=queries.policy(market), announced=queries.announced_policy(market)
             )
         )
@@ -94,20 +93,20 @@ class OversightService:
         ending, new = find_changed_sentences(before, after, language, today=today)
         rows = await asyncio.to_thread(_list_differences, current, upcoming)
         response.announced_change.CopyFrom(
-            oversight_pb.PolicyChange(ending_sentences=ending, new_sentences=new, differences=rows)
+            pb.PolicyChange(ending_sentences=ending, new_sentences=new, differences=rows)
         )
         return response
 
-    async def compare_policy(self, call: Call[oversight_pb.ComparePolicyRequest]) -> oversight_pb.ComparePolicyResponse:
+    async def compare_policy(self, call: Call[pb.ComparePolicyRequest]) -> pb.ComparePolicyResponse:
         """Compare a proposed policy with the one in force. Raise PolicyError if the proposal is invalid."""
         request = call.request
         current = queries.policy(self._runtime.market)
 
-        def compare() -> oversight_pb.ComparePolicyResponse:
+        def compare() -> pb.ComparePolicyResponse:
             base = policy.preset(request.preset) if request.preset else current
             after = policy.apply_changes(base, request.changes) if request.changes.strip() else base
             rows = _list_differences(current, after)
-            return oversight_pb.ComparePolicyResponse(policy=after, differences=rows, presets=policy.operator_presets())
+            return pb.ComparePolicyResponse(policy=after, differences=rows, presets=policy.operator_presets())
 
         response = await asyncio.to_thread(compare)
         if request.file_id:
@@ -118,29 +117,29 @@ class OversightService:
             response.file_policy.CopyFrom(history[find_base(history, request.file_id)].policy)
         return response
 
-    async def preview_policy(self, call: Call[oversight_pb.PreviewPolicyRequest]) -> oversight_pb.PreviewPolicyResponse:
+    async def preview_policy(self, call: Call[pb.PreviewPolicyRequest]) -> pb.PreviewPolicyResponse:
         proposed = policy.validate_policy(call.request.policy)
-        response = oversight_pb.PreviewPolicyResponse(preview=await self._previews.compute(proposed))
+        response = pb.PreviewPolicyResponse(preview=await self._previews.compute(proposed))
         response.preview.warnings.extend(await self._find_warnings(proposed))
         return response
 
-    async def _find_warnings(self, new_policy: policy_pb.Policy) -> list[str]:
+    async def _find_warnings(self, new_policy: pb.Policy) -> list[str]:
         zones = await self._runtime.read(queries.zones)
         return await asyncio.to_thread(describe_hidden_zone_prices, new_policy, zones)
 
-    async def preview_my_pay(self, call: Call[oversight_pb.PreviewMyPayRequest]) -> oversight_pb.PreviewMyPayResponse:
+    async def preview_my_pay(self, call: Call[pb.PreviewMyPayRequest]) -> pb.PreviewMyPayResponse:
         return await self._previews.preview_courier(call.request.courier_id)
 
-    async def set_policy(self, call: Call[oversight_pb.SetPolicyRequest]) -> oversight_pb.SetPolicyResponse:
+    async def set_policy(self, call: Call[pb.SetPolicyRequest]) -> pb.SetPolicyResponse:
         # Validation fills in the defaults, but the market must see which parameters the request omits.
         new_policy = policy.validate_policy(copy_message(call.request.policy))
         policy.check_servable(new_policy, matchers=self._matchers)
 
-        def view(market: Market) -> oversight_pb.SetPolicyResponse:
+        def view(market: Market) -> pb.SetPolicyResponse:
             announced = queries.announced_policy(market)
             if announced is not None and announced.policy == new_policy:
-                return oversight_pb.SetPolicyResponse(policy=announced.policy, effective_time=announced.effective_time)
-            return oversight_pb.SetPolicyResponse(
+                return pb.SetPolicyResponse(policy=announced.policy, effective_time=announced.effective_time)
+            return pb.SetPolicyResponse(
                 policy=queries.policy(market), effective_time=timestamp(self._runtime.clock.now())
             )
 
@@ -148,10 +147,10 @@ class OversightService:
         response.warnings.extend(await self._find_warnings(new_policy))
         return response
 
-    async def get_zones(self, call: Call[oversight_pb.GetZonesRequest]) -> oversight_pb.GetZonesResponse:
+    async def get_zones(self, call: Call[pb.GetZonesRequest]) -> pb.GetZonesResponse:
         return await fetch_zones(self._runtime, call.request.version)
 
-    async def set_zones(self, call: Call[oversight_pb.SetZonesRequest]) -> oversight_pb.SetZonesResponse:
+    async def set_zones(self, call: Call[pb.SetZonesRequest]) -> pb.SetZonesResponse:
         request = copy_message(call.request)
         zones = await self._zone_reader.read(request.geojson.removeprefix(BYTE_ORDER_MARK))
         repairs = zones.repairs[:MAX_LISTED_VIOLATIONS]
@@ -167,8 +166,8 @@ class OversightService:
         if request.validate_only:
             return await preview_zones(self._runtime, zones, repairs)
 
-        def view(market: Market) -> oversight_pb.SetZonesResponse:
-            return oversight_pb.SetZonesResponse(
+        def view(market: Market) -> pb.SetZonesResponse:
+            return pb.SetZonesResponse(
                 zones=len(queries.zones(market).zones),
                 repairs=repairs,
                 version=queries.zones_version(market),
@@ -176,12 +175,12 @@ class OversightService:
 
         return await self._runtime.submit(replace(build_command(self._runtime, call), request=request), view)
 
-    async def get_forecast(self, call: Call[oversight_pb.GetForecastRequest]) -> oversight_pb.GetForecastResponse:
+    async def get_forecast(self, call: Call[pb.GetForecastRequest]) -> pb.GetForecastResponse:
         return await self._runtime.read(
             lambda market: queries.forecast(market, call.request, self._runtime.clock.now())
         )
 
-    async def list_attention(self, call: Call[oversight_pb.ListAttentionRequest]) -> oversight_pb.ListAttentionResponse:
+    async def list_attention(self, call: Call[pb.ListAttentionRequest]) -> pb.ListAttentionResponse:
         """Return the items that currently need an operator's attention, most urgent first."""
         request = call.request
         steps = Steps()
@@ -190,17 +189,17 @@ class OversightService:
 
         await self._attention.explain(steps, page)
         call.report(*find_people_concerned(self._overview, page))
-        return oversight_pb.ListAttentionResponse(items=page, next_page_token=next_page)
+        return pb.ListAttentionResponse(items=page, next_page_token=next_page)
 
-    async def list_reviews(self, call: Call[oversight_pb.ListReviewsRequest]) -> oversight_pb.ListReviewsResponse:
+    async def list_reviews(self, call: Call[pb.ListReviewsRequest]) -> pb.ListReviewsResponse:
         if call.request.decided:
             return await list_decided_reviews(self._runtime, call.request)
         return await list_waiting_reviews(self._runtime, call.request)
 
-    async def open_review(self, call: Call[oversight_pb.OpenReviewRequest]) -> oversight_pb.OpenReviewResponse:
-        return oversight_pb.OpenReviewResponse(review=await submit_for_review(self._runtime, call))
+    async def open_review(self, call: Call[pb.OpenReviewRequest]) -> pb.OpenReviewResponse:
+        return pb.OpenReviewResponse(review=await submit_for_review(self._runtime, call))
 
-    async def claim_review(self, call: Call[oversight_pb.ClaimReviewRequest]) -> oversight_pb.ClaimReviewResponse:
+    async def claim_review(self, call: Call[pb.ClaimReviewRequest]) -> pb.ClaimReviewResponse:
         """Claim a review and return it with its evidence, which is the explanation of the contested decision."""
         runtime = self._runtime
         request = call.request
@@ -211,11 +210,11 @@ class OversightService:
             await runtime.wait_for_projections(), runtime.market_id, review.decision_id, review.subject_id
         )
         if decision is None:
-            return oversight_pb.ClaimReviewResponse(review=review)
+            return pb.ClaimReviewResponse(review=review)
 
         explanation = explain(decision.event, decision.decision_id, review.subject_id, queries.policy(runtime.market))
-        return oversight_pb.ClaimReviewResponse(review=review, decision=explanation)
+        return pb.ClaimReviewResponse(review=review, decision=explanation)
 
-    async def decide_review(self, call: Call[oversight_pb.DecideReviewRequest]) -> oversight_pb.DecideReviewResponse:
+    async def decide_review(self, call: Call[pb.DecideReviewRequest]) -> pb.DecideReviewResponse:
         conflicts = await find_conflicts(self._runtime, call.request.reviewer_id, call.request.review_id)
-        return oversight_pb.DecideReviewResponse(review=await submit_for_review(self._runtime, call, conflicts))
+        return pb.DecideReviewResponse(review=await submit_for_review(self._runtime, call, conflicts))

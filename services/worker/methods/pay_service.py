@@ -9,9 +9,7 @@ from dispatcher.log import lookups
 from dispatcher.market import queries
 from dispatcher.market.job_model.loads import extract_courier_part
 from dispatcher.pricing.tariffs import saturate
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.worker.host.idempotency import build_request_key
 from services.worker.host.market_runtime import MarketRuntime
@@ -34,13 +32,13 @@ class PayService:
     def __init__(self, runtime: MarketRuntime) -> None:
         self._runtime = runtime
 
-    async def add_expense(self, call: Call[pay_pb.AddExpenseRequest]) -> pay_pb.AddExpenseResponse:
+    async def add_expense(self, call: Call[pb.AddExpenseRequest]) -> pb.AddExpenseResponse:
         request = call.request
-        response = await write(pay_pb.AddExpenseResponse, self._runtime, call)
+        response = await write(pb.AddExpenseResponse, self._runtime, call)
         response.waits_for_desk = queries.has_late_report(self._runtime.market, request.job_id, request.courier_id)
         return response
 
-    async def get_statement(self, call: Call[pay_pb.GetStatementRequest]) -> pay_pb.GetStatementResponse:
+    async def get_statement(self, call: Call[pb.GetStatementRequest]) -> pb.GetStatementResponse:
         # Use a thread, because the first call scans the system's time zone database.
         start, end = await asyncio.to_thread(parse_period, call.request, queries.time_zone(self._runtime.market))
         work = await self._fetch_work_records(call.request, start, end)
@@ -67,7 +65,7 @@ class PayService:
         return response
 
     async def _fetch_work_records(
-        self, request: pay_pb.GetStatementRequest, start: int | None, end: int | None
+        self, request: pb.GetStatementRequest, start: int | None, end: int | None
     ) -> WorkRecords:
         """Fetch a worker's records for a period, or for one job, from the projections."""
         until = min(end if end is not None else MAX_TIME_US, self._runtime.clock.now())
@@ -98,7 +96,7 @@ class PayService:
 
     async def _fetch_job_parts(
         self, courier_id: str, since_us: int, until_us: int, paid_ids: list[str]
-    ) -> list[job_pb.Job]:
+    ) -> list[pb.Job]:
         """Return the courier's own part of each job that they worked on in a period or that is in ``paid_ids``."""
         pool = await self._runtime.wait_for_projections()
         market_id = self._runtime.market_id
@@ -106,7 +104,7 @@ class PayService:
         handovers = await lookups.list_handovers(pool, market_id, courier_id, paid_ids)
         return [*map(extract_courier_part, jobs), *map(build_handover_part, handovers)]
 
-    async def get_account(self, call: Call[pay_pb.GetAccountRequest]) -> pay_pb.GetAccountResponse:
+    async def get_account(self, call: Call[pb.GetAccountRequest]) -> pb.GetAccountResponse:
         person_id = call.request.person_id
         runtime = self._runtime
         start, end = parse_bounds(call.request)
@@ -115,16 +113,16 @@ class PayService:
         _, transfers = await lookups.fetch_statement(
             await runtime.wait_for_projections(), runtime.market_id, person_id, start, end, ""
         )
-        return pay_pb.GetAccountResponse(account=account, transfers=map(to_statement_line, transfers))
+        return pb.GetAccountResponse(account=account, transfers=map(to_statement_line, transfers))
 
-    async def _read_balance(self, person_id: str) -> types_pb.PersonBalance:
+    async def _read_balance(self, person_id: str) -> pb.PersonBalance:
         return await self._runtime.read(lambda market: queries.balance(market, person_id))
 
-    async def add_tip(self, call: Call[pay_pb.AddTipRequest]) -> pay_pb.AddTipResponse:
+    async def add_tip(self, call: Call[pb.AddTipRequest]) -> pb.AddTipResponse:
         command = build_command(self._runtime, call)
         request_key = build_request_key(call)
         sequence = await self._runtime.submit(command, lambda market: market.get_request_sequence(request_key))
 
         # Build the response from the original event, so that a retry receives the same response.
         event = await self._runtime.database.store.event(sequence)
-        return pay_pb.AddTipResponse(line=build_tip_line(event), job=event.tip_added.job)
+        return pb.AddTipResponse(line=build_tip_line(event), job=event.tip_added.job)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dispatcher.market import queries
-from gig.v1 import people_service_pb2 as people_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.worker.host.market_runtime import MarketRuntime
 
@@ -12,7 +12,7 @@ class PeopleService:
     def __init__(self, runtime: MarketRuntime) -> None:
         self._runtime = runtime
 
-    async def get_profile(self, call: Call[people_pb.GetProfileRequest]) -> people_pb.GetProfileResponse:
+    async def get_profile(self, call: Call[pb.GetProfileRequest]) -> pb.GetProfileResponse:
         return await self._runtime.read(
-            lambda market: people_pb.GetProfileResponse(profile=queries.profile(market, call.request.person_id))
+            lambda market: pb.GetProfileResponse(profile=queries.profile(market, call.request.person_id))
         )

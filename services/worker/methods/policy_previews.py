@@ -12,8 +12,7 @@ from dispatcher.log.store import LogStore, open_pool
 from dispatcher.market import queries
 from dispatcher.market.repricing.policies import UNEVALUATED_PAY, changes_prices, list_unevaluated
 from dispatcher.market.repricing.replay import Repricing
-from gig.v1.oversight_service_pb2 import PolicyPreview, PreviewMyPayResponse
-from gig.v1.policy_pb2 import Policy
+from gig.v1 import pb
 from services.runtime.process import rare_collections
 from services.runtime.tasks import end_tasks
 from services.runtime.warm_process import background_process
@@ -34,13 +33,13 @@ class PolicyPreviews:
         self._memory = memory
         self._dsn = dsn
         self._expiry_us = 0
-        self._running: set[asyncio.Task[PolicyPreview]] = set()
+        self._running: set[asyncio.Task[pb.PolicyPreview]] = set()
 
-    async def compute(self, proposed: Policy) -> PolicyPreview:
+    async def compute(self, proposed: pb.Policy) -> pb.PolicyPreview:
         """Reprice the last 30 days of work under a proposed policy. Raises PolicyError or MarketUnavailable."""
         current = await self._runtime.read(queries.policy)
         if not await asyncio.to_thread(changes_prices, current, proposed):
-            return PolicyPreview(unevaluated_parameters=await asyncio.to_thread(list_unevaluated, current, proposed))
+            return pb.PolicyPreview(unevaluated_parameters=await asyncio.to_thread(list_unevaluated, current, proposed))
 
         start_us = self._runtime.clock.now() - PERIOD_US
         try:
@@ -50,11 +49,11 @@ class PolicyPreviews:
         except BrokenExecutor as error:
             raise MarketUnavailable("PREVIEW_FAILED", "the preview could not be computed: try again") from error
 
-    async def preview_courier(self, courier_id: str) -> PreviewMyPayResponse:
+    async def preview_courier(self, courier_id: str) -> pb.PreviewMyPayResponse:
         """Return how the announced policy would affect a courier's pay. Raises MarketUnavailable on failure."""
         announced = await self._runtime.read(queries.announced_policy)
         if announced is None:
-            return PreviewMyPayResponse()
+            return pb.PreviewMyPayResponse()
 
         cache = self._memory().previews
         key = announced.SerializeToString(deterministic=True)
@@ -74,9 +73,9 @@ class PolicyPreviews:
 
         preview = task.result()
         if any(parameter.startswith(UNEVALUATED_PAY) for parameter in preview.unevaluated_parameters):
-            return PreviewMyPayResponse(cannot_estimate=True)
+            return pb.PreviewMyPayResponse(cannot_estimate=True)
         rows = (row for row in preview.couriers if row.courier_id == courier_id)
-        return PreviewMyPayResponse(courier=next(rows, None))
+        return pb.PreviewMyPayResponse(courier=next(rows, None))
 
     async def stop(self) -> None:
         """Cancel the shared computations, which kills their processes."""
@@ -84,13 +83,15 @@ class PolicyPreviews:
         await end_tasks(self._running)
 
 
-def reprice_log(dsn: str, market_id: str, current: Policy, proposed: Policy, start_us: int) -> PolicyPreview:
+def reprice_log(dsn: str, market_id: str, current: pb.Policy, proposed: pb.Policy, start_us: int) -> pb.PolicyPreview:
     """Reprice the work done since ``start_us`` (market time). Runs in a separate process."""
     with rare_collections():
         return asyncio.run(_reprice_log(dsn, market_id, current, proposed, start_us))
 
 
-async def _reprice_log(dsn: str, market_id: str, current: Policy, proposed: Policy, start_us: int) -> PolicyPreview:
+async def _reprice_log(
+    dsn: str, market_id: str, current: pb.Policy, proposed: pb.Policy, start_us: int
+) -> pb.PolicyPreview:
     async with await open_pool(dsn, size=2) as pool, LogStore(pool, market_id).as_of_now() as log:
         market = await restore_before_time(log, start_us)
         repricing = Repricing(market, current, proposed, start_us)

@@ -10,8 +10,7 @@ from dispatcher.explain import sentences
 from dispatcher.log import lookups
 from dispatcher.market import Market, queries
 from dispatcher.market.state.standing import level_to_proto
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import pb
 from ratings.book import Rated
 from services.calls.call import Call
 from services.worker.host.market_runtime import MarketRuntime
@@ -24,12 +23,12 @@ class RatingService:
     def __init__(self, runtime: MarketRuntime) -> None:
         self._runtime = runtime
 
-    async def rate_job(self, call: Call[rating_pb.RateJobRequest]) -> rating_pb.RateJobResponse:
+    async def rate_job(self, call: Call[pb.RateJobRequest]) -> pb.RateJobResponse:
         request = call.request
 
-        def view(market: Market) -> rating_pb.RateJobResponse | None:
+        def view(market: Market) -> pb.RateJobResponse | None:
             hidden = queries.hidden_rating(market, request.job_id)
-            return None if hidden is None else rating_pb.RateJobResponse(rating=hidden)
+            return None if hidden is None else pb.RateJobResponse(rating=hidden)
 
         # Any rating that is still hidden must be the caller's, because this request releases the other party's.
         response = await self._runtime.submit(build_command(self._runtime, call), view)
@@ -39,19 +38,19 @@ class RatingService:
         by_side = await lookups.fetch_job_ratings(
             await self._runtime.wait_for_projections(), self._runtime.market_id, request.job_id
         )
-        return rating_pb.RateJobResponse(rating=_redact_for_rater(by_side[request.rater]))
+        return pb.RateJobResponse(rating=_redact_for_rater(by_side[request.rater]))
 
-    async def get_score(self, call: Call[rating_pb.GetScoreRequest]) -> rating_pb.GetScoreResponse:
+    async def get_score(self, call: Call[pb.GetScoreRequest]) -> pb.GetScoreResponse:
         person_id = call.request.person_id
 
-        def view(market: Market) -> rating_pb.GetScoreResponse:
+        def view(market: Market) -> pb.GetScoreResponse:
             now_s = self._runtime.clock.now() / SECOND
             book = queries.rating_book(market, person_id)
             rules = queries.score_rules(market)
             person = book.rated.get(person_id, Rated(as_of_s=now_s))
 
-            return rating_pb.GetScoreResponse(
-                score=rating_pb.Score(
+            return pb.GetScoreResponse(
+                score=pb.Score(
                     person_id=person_id,
                     score=book.score(person_id, now_s, rules),
                     ratings=person.ratings,
@@ -64,7 +63,7 @@ class RatingService:
 
         return await self._runtime.read(view)
 
-    async def list_ratings(self, call: Call[rating_pb.ListRatingsRequest]) -> rating_pb.ListRatingsResponse:
+    async def list_ratings(self, call: Call[pb.ListRatingsRequest]) -> pb.ListRatingsResponse:
         request = call.request
         read_rows = partial(
             lookups.list_received_ratings,
@@ -73,14 +72,14 @@ class RatingService:
             request.person_id,
         )
         ratings, next_page = await page_by_sequence(read_rows, request.page_size, request.page_token)
-        return rating_pb.ListRatingsResponse(ratings=map(_redact_for_rated_person, ratings), next_page_token=next_page)
+        return pb.ListRatingsResponse(ratings=map(_redact_for_rated_person, ratings), next_page_token=next_page)
 
-    async def get_standing(self, call: Call[rating_pb.GetStandingRequest]) -> rating_pb.GetStandingResponse:
+    async def get_standing(self, call: Call[pb.GetStandingRequest]) -> pb.GetStandingResponse:
         language = await load_language(call)
 
-        def view(market: Market) -> rating_pb.GetStandingResponse:
+        def view(market: Market) -> pb.GetStandingResponse:
             account = queries.account(market, call.request.person_id)
-            response = rating_pb.GetStandingResponse(
+            response = pb.GetStandingResponse(
                 level=level_to_proto(account.level), sentence=sentences.explain_standing(account.change, language)
             )
             if account.change is None:
@@ -96,7 +95,7 @@ class RatingService:
         return await self._runtime.read(view)
 
 
-def _redact_for_rater(rating: rating_pb.Rating) -> rating_pb.Rating:
+def _redact_for_rater(rating: pb.Rating) -> pb.Rating:
     """Return a copy of a rating for its author, without its effect on the rated person's score."""
     copy = copy_message(rating)
     for field in ("score_before", "score_after", "decision_id", "release_time"):
@@ -104,12 +103,12 @@ def _redact_for_rater(rating: rating_pb.Rating) -> rating_pb.Rating:
     return copy
 
 
-def _redact_for_rated_person(rating: rating_pb.Rating) -> rating_pb.Rating:
+def _redact_for_rated_person(rating: pb.Rating) -> pb.Rating:
     """Return a copy of a rating that is safe to show to the rated person.
 
     The client's ID is hidden from couriers, who only need the job ID to contest the rating.
     """
     copy = copy_message(rating)
-    if copy.rater == job_pb.ACTOR_CLIENT:
+    if copy.rater == pb.ACTOR_CLIENT:
         copy.ClearField("rater_id")
     return copy

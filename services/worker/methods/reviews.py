@@ -11,15 +11,14 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.times import timestamp_us
 from dispatcher.log import lookups
 from dispatcher.market import Market, queries
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.methods.page_tokens import TimeKey, page_by_sequence, page_by_time
 from services.worker.methods.writes import build_command
 
 
-def hide_opinions(review: transparency_pb.Review) -> transparency_pb.Review:
+def hide_opinions(review: pb.Review) -> pb.Review:
     """Return a copy of a review, hiding its opinions until it is decided so that reviewers judge independently."""
     copy = copy_message(review)
     if not copy.HasField("decide_time"):
@@ -27,29 +26,25 @@ def hide_opinions(review: transparency_pb.Review) -> transparency_pb.Review:
     return copy
 
 
-async def list_waiting_reviews(
-    runtime: MarketRuntime, request: oversight_pb.ListReviewsRequest
-) -> oversight_pb.ListReviewsResponse:
+async def list_waiting_reviews(runtime: MarketRuntime, request: pb.ListReviewsRequest) -> pb.ListReviewsResponse:
     """Return a page of the reviews awaiting a decision, most urgent first."""
 
-    def sort_key(review: transparency_pb.Review) -> TimeKey:
+    def sort_key(review: pb.Review) -> TimeKey:
         return timestamp_us(review.answer_by_time), review.review_id
 
-    def view(market: Market) -> oversight_pb.ListReviewsResponse:
+    def view(market: Market) -> pb.ListReviewsResponse:
         reviews = queries.reviews(market).values()
         page, next_page = page_by_time(reviews, sort_key, request.page_size, request.page_token)
-        return oversight_pb.ListReviewsResponse(reviews=map(hide_opinions, page), next_page_token=next_page)
+        return pb.ListReviewsResponse(reviews=map(hide_opinions, page), next_page_token=next_page)
 
     return await runtime.read(view)
 
 
-async def list_decided_reviews(
-    runtime: MarketRuntime, request: oversight_pb.ListReviewsRequest
-) -> oversight_pb.ListReviewsResponse:
+async def list_decided_reviews(runtime: MarketRuntime, request: pb.ListReviewsRequest) -> pb.ListReviewsResponse:
     """Return a page of decided reviews, newest first."""
     read_rows = partial(lookups.list_reviews, await runtime.wait_for_projections(), runtime.market_id)
     reviews, next_page = await page_by_sequence(read_rows, request.page_size, request.page_token)
-    return oversight_pb.ListReviewsResponse(reviews=reviews, next_page_token=next_page)
+    return pb.ListReviewsResponse(reviews=reviews, next_page_token=next_page)
 
 
 async def find_conflicts(runtime: MarketRuntime, reviewer_id: str, review_id: str) -> frozenset[str]:
@@ -78,11 +73,11 @@ async def find_conflicts(runtime: MarketRuntime, reviewer_id: str, review_id: st
 
 async def submit_for_review(
     runtime: MarketRuntime, call: Call[Any], conflicts: frozenset[str] = frozenset()
-) -> transparency_pb.Review:
+) -> pb.Review:
     """Submit a review command and return the review. ``conflicts`` is passed on as ``Command.conflicts``."""
     command = replace(build_command(runtime, call), conflicts=conflicts)
 
-    def view(market: Market) -> tuple[str, transparency_pb.Review | None]:
+    def view(market: Market) -> tuple[str, pb.Review | None]:
         review_id = market.find_subject(command.request_key) or ""
         open_review = queries.reviews(market).get(review_id)
         return review_id, None if open_review is None else hide_opinions(open_review)

@@ -20,13 +20,7 @@ from dispatcher.market.job_model.loads import extract_courier_part, find_last_ha
 from dispatcher.market.job_model.stops import FIRST, get_route
 from dispatcher.market.state.couriers import AT_PICKUP, TO_PICKUP, WAITING, WITH_JOB
 from dispatcher.pricing.tariffs import saturate
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.log_service_pb2 import GetReceiptRequest
-from gig.v1.types_pb2 import Reason
+from gig.v1 import pb
 
 # --- Lines and totals
 
@@ -43,14 +37,14 @@ class WorkRecords:
     """
 
     lines: Sequence[PayLine]
-    jobs: Sequence[job_pb.Job]
+    jobs: Sequence[pb.Job]
     phases: dict[int, timedelta]
     opinions: Sequence[Opinion]
     transfers: Sequence[PayLine] = ()
     engaged_metres: int | None = None
 
 
-def build_statement(work: WorkRecords, default_currency: str) -> pay_pb.GetStatementResponse:
+def build_statement(work: WorkRecords, default_currency: str) -> pb.GetStatementResponse:
     """Build a statement whose lines come directly from the ledger, and whose totals are the sums of those lines.
 
     ``default_currency`` is used if the statement has no lines.
@@ -65,7 +59,7 @@ def build_statement(work: WorkRecords, default_currency: str) -> pay_pb.GetState
     reviewing = sum((opinion.spent for opinion in work.opinions), NO_TIME)
     engaged = spent[TO_PICKUP] + spent[AT_PICKUP] + spent[WITH_JOB] + reviewing
 
-    response = pay_pb.GetStatementResponse(
+    response = pb.GetStatementResponse(
         lines=[to_statement_line(line) for line in work.lines],
         transfers=[to_statement_line(line) for line in work.transfers],
         total=_to_money(total, currency),
@@ -84,7 +78,7 @@ def build_statement(work: WorkRecords, default_currency: str) -> pay_pb.GetState
     return response
 
 
-def build_handover_part(event: events_pb.Event) -> job_pb.Job:
+def build_handover_part(event: pb.Event) -> pb.Job:
     """Return the part of a job up to a ``job_handed_over`` event, still in the picked-up state but with an end time."""
     job = copy_message(event.job_handed_over.job)
     get_route(job)[find_last_handover(job)].ClearField("handover_time")
@@ -96,7 +90,7 @@ def build_handover_part(event: events_pb.Event) -> job_pb.Job:
     return part
 
 
-def compute_phases(job: job_pb.Job) -> dict[int, timedelta]:
+def compute_phases(job: pb.Job) -> dict[int, timedelta]:
     """Return the time spent in each phase of a job, from acceptance to its end.
 
     If no arrival was recorded, the courier is assumed to have arrived at the pickup time.
@@ -112,7 +106,7 @@ def compute_phases(job: job_pb.Job) -> dict[int, timedelta]:
     return {TO_PICKUP: arrived - accepted, AT_PICKUP: picked_up - arrived, WITH_JOB: last - picked_up}
 
 
-def _get_times(job: job_pb.Job) -> dict[str, Any]:
+def _get_times(job: pb.Job) -> dict[str, Any]:
     """Return a job's timestamps in chronological order, keyed by StatementTask field name. Unset ones are None."""
     fields: dict[str, tuple[Any, str]] = {
         "accept_time": (job, "assign_time"),
@@ -125,27 +119,27 @@ def _get_times(job: job_pb.Job) -> dict[str, Any]:
     }
 
 
-def to_statement_line(line: PayLine) -> pay_pb.StatementLine:
+def to_statement_line(line: PayLine) -> pb.StatementLine:
     """Convert a pay line or a transfer to a StatementLine message."""
-    message = pay_pb.StatementLine(
+    message = pb.StatementLine(
         job_id=line.job_id,
         review_id=line.review_id,
-        kind=types_pb.PriceLineKind.ValueType(line.kind),
+        kind=pb.PriceLineKind.ValueType(line.kind),
         minor_units=line.minor_units,
         sequence=line.sequence,
-        account=types_pb.Account.ValueType(line.account),
+        account=pb.Account.ValueType(line.account),
         rule=line.rule,
-        why=Reason.FromString(line.why),
+        why=pb.Reason.FromString(line.why),
     )
     message.time.FromDatetime(line.time)
     return message
 
 
-def build_tip_line(event: events_pb.Event) -> pay_pb.StatementLine:
+def build_tip_line(event: pb.Event) -> pb.StatementLine:
     """Return the courier's statement line for a ``tip_added`` event."""
     body = event.tip_added
     leg = next(leg for leg in body.postings.legs if leg.account in WORKERS)
-    return pay_pb.StatementLine(
+    return pb.StatementLine(
         job_id=body.job.job_id,
         kind=leg.line,
         minor_units=leg.minor_units,
@@ -156,7 +150,7 @@ def build_tip_line(event: events_pb.Event) -> pay_pb.StatementLine:
     )
 
 
-def _build_tasks(work: WorkRecords) -> list[pay_pb.StatementTask]:
+def _build_tasks(work: WorkRecords) -> list[pb.StatementTask]:
     earned: dict[tuple[str, str], int] = defaultdict(int)
     for line in work.lines:
         review_id = "" if line.job_id else line.review_id
@@ -165,7 +159,7 @@ def _build_tasks(work: WorkRecords) -> list[pay_pb.StatementTask]:
     job_tasks = [_build_job_task(job, earned.pop((job.job_id, ""), 0)) for job in work.jobs]
     # Any remaining pay is for jobs that the courier did not work on, such as a reservation that was cancelled late.
     compensations = [
-        pay_pb.StatementTask(job_id=job_id, outcome="compensated", earned_minor_units=saturate(amount))
+        pb.StatementTask(job_id=job_id, outcome="compensated", earned_minor_units=saturate(amount))
         for (job_id, _), amount in earned.items()
         if job_id
     ]
@@ -173,9 +167,9 @@ def _build_tasks(work: WorkRecords) -> list[pay_pb.StatementTask]:
     return job_tasks + compensations + review_tasks
 
 
-def _build_job_task(job: job_pb.Job, earned: int) -> pay_pb.StatementTask:
+def _build_job_task(job: pb.Job, earned: int) -> pb.StatementTask:
     is_handed_over = job.state == lifecycle.PICKED_UP and job.HasField("end_time")
-    task = pay_pb.StatementTask(
+    task = pb.StatementTask(
         job_id=job.job_id,
         outcome="handed_over" if is_handed_over else lifecycle.state_name(job.state),
         pickup_distance_metres=job.pickup_distance_metres,
@@ -188,9 +182,9 @@ def _build_job_task(job: job_pb.Job, earned: int) -> pay_pb.StatementTask:
     return task
 
 
-def _build_review_task(opinion: Opinion, earned: int) -> pay_pb.StatementTask:
-    outcome = value_name(transparency_pb.ReviewOutcome, opinion.outcome)
-    task = pay_pb.StatementTask(review_id=opinion.review_id, outcome=outcome, earned_minor_units=saturate(earned))
+def _build_review_task(opinion: Opinion, earned: int) -> pb.StatementTask:
+    outcome = value_name(pb.ReviewOutcome, opinion.outcome)
+    task = pb.StatementTask(review_id=opinion.review_id, outcome=outcome, earned_minor_units=saturate(earned))
     task.end_time.FromDatetime(opinion.time)
     task.time_spent.FromTimedelta(opinion.spent)
     return task
@@ -204,8 +198,8 @@ def _compute_hourly_rate(minor_units: int, spent: timedelta) -> int:
     return (2 * minor_units * HOUR_US + microseconds) // (2 * microseconds)
 
 
-def _to_money(minor_units: int, currency: str) -> types_pb.Money:
-    return types_pb.Money(minor_units=saturate(minor_units), currency_code=currency)
+def _to_money(minor_units: int, currency: str) -> pb.Money:
+    return pb.Money(minor_units=saturate(minor_units), currency_code=currency)
 
 
 # --- Period parsing
@@ -215,7 +209,7 @@ MAX_TIME_US = 253_402_300_800_000_000
 
 
 def parse_period(
-    request: pay_pb.GetStatementRequest | GetReceiptRequest, market_zone: tzinfo
+    request: pb.GetStatementRequest | pb.GetReceiptRequest, market_zone: tzinfo
 ) -> tuple[int | None, int | None]:
     """Return the period's start and end in microseconds, with None for an open end. Raises InvalidField if invalid."""
     if request.HasField("period"):
@@ -226,7 +220,7 @@ def parse_period(
 
 
 def parse_bounds(
-    request: pay_pb.GetStatementRequest | pay_pb.GetAccountRequest | GetReceiptRequest,
+    request: pb.GetStatementRequest | pb.GetAccountRequest | pb.GetReceiptRequest,
 ) -> tuple[int | None, int | None]:
     """Return start_time and end_time in microseconds, with None for an unset field. Raises InvalidField if invalid."""
     start = timestamp_us(request.start_time) if request.HasField("start_time") else None
@@ -240,7 +234,7 @@ def parse_bounds(
     return start, end
 
 
-def _parse_calendar_period(period: pay_pb.CalendarPeriod, market_zone: tzinfo) -> tuple[int, int]:
+def _parse_calendar_period(period: pb.CalendarPeriod, market_zone: tzinfo) -> tuple[int, int]:
     """Return the local midnights that bound a day, week or month, in microseconds, allowing for daylight saving."""
     try:
         day = date.fromisoformat(period.date)
@@ -252,10 +246,10 @@ def _parse_calendar_period(period: pay_pb.CalendarPeriod, market_zone: tzinfo) -
         raise InvalidField("period.date", "must be between the years 1971 and 9998")
 
     days = 1
-    if period.length == pay_pb.PERIOD_LENGTH_WEEK:
+    if period.length == pb.PERIOD_LENGTH_WEEK:
         day = day - timedelta(days=day.weekday())
         days = 7
-    elif period.length == pay_pb.PERIOD_LENGTH_MONTH:
+    elif period.length == pb.PERIOD_LENGTH_MONTH:
         day = day.replace(day=1)
         _, days = monthrange(day.year, day.month)
     return day_start_us(day, zone), day_start_us(day + timedelta(days=days), zone)

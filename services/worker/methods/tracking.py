@@ -28,10 +28,7 @@ from dispatcher.market.job_model.stops import (
     open_stops,
     ready_us,
 )
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import tracking_pb2 as tracking_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.methods.availability import AvailabilityByArea, Forecast
@@ -58,7 +55,7 @@ class Tracker:
         self._courier_views = courier_views
         self._availability = availability
 
-    async def track(self, request: tracking_pb.TrackingRequest, language: Language = ENGLISH) -> tracking_pb.Tracking:
+    async def track(self, request: pb.TrackingRequest, language: Language = ENGLISH) -> pb.Tracking:
         """Return the tracking view of a link's job, first submitting the rating if the request contains one.
 
         Raises:
@@ -82,16 +79,16 @@ class Tracker:
         if job is None or not _is_trackable(job, runtime.clock.now()):
             raise _not_found_error()
 
-        rating = rating_pb.RateJobRequest(
+        rating = pb.RateJobRequest(
             job_id=job_id,
-            rater=job_pb.ACTOR_CLIENT,
+            rater=pb.ACTOR_CLIENT,
             rater_id=job.client_id,
             stars=request.stars or 5,  # a placeholder, used only to check whether a rating would be accepted
             comment=request.comment,
         )
         command = Command(rating, past=past)
 
-        def view(market: Market) -> tracking_pb.Tracking:
+        def view(market: Market) -> pb.Tracking:
             tracking = self._build_tracking(market, queries.jobs(market).get(job_id) or job)
             tracking.can_rate = _is_accepted(market, command, runtime.clock.now())
             write_sentences(tracking, language)
@@ -101,13 +98,13 @@ class Tracker:
             return await runtime.submit(command, view)
         return await runtime.read(view)
 
-    async def respond(self, call: Call[tracking_pb.TrackingRequest]) -> tracking_pb.Tracking:
+    async def respond(self, call: Call[pb.TrackingRequest]) -> pb.Tracking:
         """Handle a tracking request in the caller's language."""
         return await self.track(call.request, await load_language(call))
 
-    def _build_tracking(self, market: Market, job: job_pb.Job) -> tracking_pb.Tracking:
+    def _build_tracking(self, market: Market, job: pb.Job) -> pb.Tracking:
         now_us = self._runtime.clock.now()
-        tracking = tracking_pb.Tracking(
+        tracking = pb.Tracking(
             state=lifecycle.get_state_without_offer(job),
             kind=job.kind,
             number=job.number,
@@ -118,18 +115,18 @@ class Tracker:
         )
 
         stop = get_dropoff(job)
-        is_ride = job.kind == types_pb.JOB_KIND_RIDE
+        is_ride = job.kind == pb.JOB_KIND_RIDE
         is_last = stop.stop_id == job.stops[LAST].stop_id
         if job.state in lifecycle.TERMINAL:
             tracking.end_time.CopyFrom(job.end_time)
             if is_ride and _does_rider_pay(job, tracking.client_name):
                 _add_bill(tracking, job)
-        if stop.purpose == RETURN or (stop.state == job_pb.STOP_STATE_FAILED and not is_last):
+        if stop.purpose == RETURN or (stop.state == pb.STOP_STATE_FAILED and not is_last):
             tracking.state = lifecycle.FAILED
             return tracking
 
         tracking.dropoff.CopyFrom(stop.place)
-        if stop.state == job_pb.STOP_STATE_SERVED:  # the job may still have other stops
+        if stop.state == pb.STOP_STATE_SERVED:  # the job may still have other stops
             tracking.state = lifecycle.COMPLETED
             tracking.end_time.CopyFrom(stop.end_time)
         if tracking.HasField("end_time"):
@@ -140,7 +137,7 @@ class Tracker:
             tracking.is_kept = True
             return tracking
 
-        if job.kind == types_pb.JOB_KIND_DELIVERY and job.state != lifecycle.PICKED_UP and ready_us(job) > now_us:
+        if job.kind == pb.JOB_KIND_DELIVERY and job.state != lifecycle.PICKED_UP and ready_us(job) > now_us:
             tracking.expected_ready_time.CopyFrom(round_to_minute(timestamp(ready_us(job))))
         if job.goods == PARCEL and timestamp_us(job.promise_time) > now_us:
             tracking.promise_time.CopyFrom(job.promise_time)
@@ -155,7 +152,7 @@ class Tracker:
             eta_us = _find_eta_us(job, stop, view.courier)
             if view.courier.is_away_from_pickup:
                 tracking.state = lifecycle.ASSIGNED
-        if is_ride and job.stops[FIRST].state == job_pb.STOP_STATE_OPEN:
+        if is_ride and job.stops[FIRST].state == pb.STOP_STATE_OPEN:
             _add_pickup(tracking, job, None if view is None else view.courier, forecast, now_us)
         _add_times(tracking, job, forecast, eta_us, now_us)
         return tracking
@@ -166,7 +163,7 @@ def _not_found_error() -> NotFound:
     return NotFound("link", "", "this link has expired or is not complete")
 
 
-def _is_trackable(job: job_pb.Job, now_us: int) -> bool:
+def _is_trackable(job: pb.Job, now_us: int) -> bool:
     has_expired = job.state in lifecycle.TERMINAL and now_us > known_end_us(job) + LINK_LIFETIME_US
     return job.HasField("place_time") and not has_expired and not PSEUDONYM.fullmatch(job.client_id)
 
@@ -178,13 +175,13 @@ def _is_accepted(market: Market, command: commands.Command, now_us: int) -> bool
         return False
 
 
-def _does_rider_pay(job: job_pb.Job, client_name: str) -> bool:
+def _does_rider_pay(job: pb.Job, client_name: str) -> bool:
     """Return whether the rider pays for the ride. Riders must not see the price that a clinic or hotel pays."""
     has_paid_fare = 0 < compute_fare_paid(job) == job.fare.total.minor_units
     return has_paid_fare or job.stops[FIRST].details.contact_name in ("", client_name)
 
 
-def _add_bill(tracking: tracking_pb.Tracking, job: job_pb.Job) -> None:
+def _add_bill(tracking: pb.Tracking, job: pb.Job) -> None:
     tracking.fare.CopyFrom(job.fare)
     tracking.fare.total.digits = get_currency_digits(job.fare.total.currency_code)
     tracking.expenses.extend(job.expenses)
@@ -192,7 +189,7 @@ def _add_bill(tracking: tracking_pb.Tracking, job: job_pb.Job) -> None:
 
 
 def _add_pickup(
-    tracking: tracking_pb.Tracking, job: job_pb.Job, courier: job_pb.JobCourier | None, forecast: Forecast, now_us: int
+    tracking: pb.Tracking, job: pb.Job, courier: pb.JobCourier | None, forecast: Forecast, now_us: int
 ) -> None:
     """Add a ride's pickup place and time, using the courier's ETA, the forecast or a future due time, in that order."""
     tracking.pickup.CopyFrom(job.stops[FIRST].place)
@@ -210,7 +207,7 @@ def _add_pickup(
     tracking.expected_pickup_time.CopyFrom(round_to_minute(timestamp(expected_us)))
 
 
-def _find_eta_us(job: job_pb.Job, stop: job_pb.JobStop, courier: job_pb.JobCourier) -> int:
+def _find_eta_us(job: pb.Job, stop: pb.JobStop, courier: pb.JobCourier) -> int:
     """Return the courier's ETA at an open stop after the pickup, or 0 if it is unknown."""
     times = reversed([*courier.expected_stop_times, courier.expected_dropoff_time])
     for open_stop, time in zip(reversed(open_stops(job)), times, strict=False):
@@ -219,9 +216,9 @@ def _find_eta_us(job: job_pb.Job, stop: job_pb.JobStop, courier: job_pb.JobCouri
     return 0
 
 
-def _add_times(tracking: tracking_pb.Tracking, job: job_pb.Job, forecast: Forecast, eta_us: int, now_us: int) -> None:
+def _add_times(tracking: pb.Tracking, job: pb.Job, forecast: Forecast, eta_us: int, now_us: int) -> None:
     """Add the arrival time and its range, using the courier's ETA or, failing that, an estimate that has not passed."""
-    arrival = forecast.arrival or job_pb.ArrivalEstimate()
+    arrival = forecast.arrival or pb.ArrivalEstimate()
     median_us = timestamp_us(arrival.median_time)
     share = 1.0
     if eta_us:

@@ -28,7 +28,7 @@ from dispatcher.measures.courier_measures import compute_courier_measures, compu
 from dispatcher.measures.declaration import Measure, Values
 from dispatcher.measures.units import SINCE_THE_START
 from dispatcher.pricing.tariffs import saturate
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.worker.host.devices import check_recent_sign_in
 from services.worker.host.idempotency import build_request_key
@@ -43,7 +43,7 @@ from services.worker.privacy.erasures import Erasures
 from services.worker.privacy.export import export
 
 # The review kinds that are opened automatically by a rule. These do not count as contesting the decision.
-OPENED_BY_RULES = (transparency_pb.REVIEW_KIND_STANDING, transparency_pb.REVIEW_KIND_PROGRESS)
+OPENED_BY_RULES = (pb.REVIEW_KIND_STANDING, pb.REVIEW_KIND_PROGRESS)
 
 # The number of decisions to explain before yielding to the event loop. Each takes about 0.1 ms.
 EXPLAIN_BATCH_SIZE = 20
@@ -69,9 +69,7 @@ class TransparencyService:
         self._no_offers = no_offers
         self._erasures = erasures
 
-    async def list_decisions(
-        self, call: Call[transparency_pb.ListDecisionsRequest]
-    ) -> transparency_pb.ListDecisionsResponse:
+    async def list_decisions(self, call: Call[pb.ListDecisionsRequest]) -> pb.ListDecisionsResponse:
         request = call.request
         before = _decode_decision_cursor(request.page_token)
         size = request.page_size or DEFAULT_PAGE_SIZE
@@ -79,7 +77,7 @@ class TransparencyService:
         rows = await lookups.list_decisions(pool, self._runtime.market_id, request.person_id, before, size + 1)
 
         page = rows[:size]
-        response = transparency_pb.ListDecisionsResponse()
+        response = pb.ListDecisionsResponse()
         if len(rows) > size:
             cursor = page[-1].cursor
             response.next_page_token = encode_token(cursor.sequence, cursor.kind, cursor.decision_id)
@@ -92,9 +90,7 @@ class TransparencyService:
         await self._add_job_numbers(response.decisions, page)
         return response
 
-    async def explain_decision(
-        self, call: Call[transparency_pb.ExplainDecisionRequest]
-    ) -> transparency_pb.ExplainDecisionResponse:
+    async def explain_decision(self, call: Call[pb.ExplainDecisionRequest]) -> pb.ExplainDecisionResponse:
         """Explain a decision about the caller. Operators and reviewers may see every decision."""
         decision_id = call.request.decision_id
         pool = await self._runtime.wait_for_projections()
@@ -120,11 +116,9 @@ class TransparencyService:
         for review in await lookups.list_decision_reviews(pool, market_id, decision_id):
             if review.subject_id == row.person_id and not decision.HasField("review"):
                 decision.review.CopyFrom(hide_opinions(review))
-        return transparency_pb.ExplainDecisionResponse(decision=decision)
+        return pb.ExplainDecisionResponse(decision=decision)
 
-    async def contest_decision(
-        self, call: Call[transparency_pb.ContestDecisionRequest]
-    ) -> transparency_pb.ContestDecisionResponse:
+    async def contest_decision(self, call: Call[pb.ContestDecisionRequest]) -> pb.ContestDecisionResponse:
         request = call.request
         request_key = build_request_key(call)
         pool = await self._runtime.wait_for_projections()
@@ -139,7 +133,7 @@ class TransparencyService:
 
         reviews = await lookups.list_decision_reviews(pool, market_id, request.decision_id)
         own_reviews = [review for review in reviews if review.subject_id == row.person_id]
-        upheld_reviews = [review for review in reviews if review.outcome == transparency_pb.REVIEW_OUTCOME_UPHELD]
+        upheld_reviews = [review for review in reviews if review.outcome == pb.REVIEW_OUTCOME_UPHELD]
         contest = commands.ContestDecision(
             person_id=request.person_id,
             decision=self._explain(row, ENGLISH),
@@ -154,27 +148,19 @@ class TransparencyService:
         review_id = await self._runtime.submit(command, lambda market: market.find_subject(request_key) or "")
         review = await lookups.get_review(await self._runtime.wait_for_projections(), market_id, review_id)
         assert review is not None, "the command must have opened the review"
-        return transparency_pb.ContestDecisionResponse(review_id=review_id, answer_by_time=review.answer_by_time)
+        return pb.ContestDecisionResponse(review_id=review_id, answer_by_time=review.answer_by_time)
 
-    async def export_my_data(
-        self, call: Call[transparency_pb.ExportMyDataRequest]
-    ) -> AsyncIterator[transparency_pb.ExportMyDataResponse]:
+    async def export_my_data(self, call: Call[pb.ExportMyDataRequest]) -> AsyncIterator[pb.ExportMyDataResponse]:
         async for chunk in export(self._runtime, self._readings, call.request.person_id):
-            yield transparency_pb.ExportMyDataResponse(chunk=chunk)
+            yield pb.ExportMyDataResponse(chunk=chunk)
 
-    async def erase_my_data(
-        self, call: Call[transparency_pb.EraseMyDataRequest]
-    ) -> transparency_pb.EraseMyDataResponse:
+    async def erase_my_data(self, call: Call[pb.EraseMyDataRequest]) -> pb.EraseMyDataResponse:
         """Erase the person's data. Retries return the same response until the person has new data."""
         check_recent_sign_in(call.caller)
         erasure = await self._erasures.erase(build_request_key(call), call.request.person_id)
-        return transparency_pb.EraseMyDataResponse(
-            pseudonym=erasure.pseudonym, events=erasure.events, postponed=erasure.postponed
-        )
+        return pb.EraseMyDataResponse(pseudonym=erasure.pseudonym, events=erasure.events, postponed=erasure.postponed)
 
-    async def explain_no_offer(
-        self, call: Call[transparency_pb.ExplainNoOfferRequest]
-    ) -> transparency_pb.ExplainNoOfferResponse:
+    async def explain_no_offer(self, call: Call[pb.ExplainNoOfferRequest]) -> pb.ExplainNoOfferResponse:
         request = call.request
         queries.courier(self._runtime.market, request.courier_id)  # raises NotFound
         await self._runtime.wait_for_projections()
@@ -186,7 +172,7 @@ class TransparencyService:
         response.sentence = language.gettext(response.sentence)
         return response
 
-    async def explain_wait(self, call: Call[transparency_pb.ExplainWaitRequest]) -> transparency_pb.ExplainWaitResponse:
+    async def explain_wait(self, call: Call[pb.ExplainWaitRequest]) -> pb.ExplainWaitResponse:
         runtime = self._runtime
         job_id = call.request.job_id
         language = await load_language(call)
@@ -203,9 +189,7 @@ class TransparencyService:
             lambda market: market.explain_wait(job_id, updates, now, left_out, for_client=for_client, language=language)
         )
 
-    async def get_my_measures(
-        self, call: Call[transparency_pb.GetMyMeasuresRequest]
-    ) -> transparency_pb.GetMyMeasuresResponse:
+    async def get_my_measures(self, call: Call[pb.GetMyMeasuresRequest]) -> pb.GetMyMeasuresResponse:
         runtime = self._runtime
         courier_id = call.request.courier_id
         language = await load_language(call)
@@ -220,7 +204,7 @@ class TransparencyService:
             today = to_local_day(runtime.clock.now(), parameters.zone)
             sentences = list(describe_guarantees(policy, language, str(today)))
 
-        response = transparency_pb.GetMyMeasuresResponse(
+        response = pb.GetMyMeasuresResponse(
             time=timestamp(reading.records.now_us),
             currency_code=parameters.currency,
             currency_digits=get_currency_digits(parameters.currency),
@@ -234,12 +218,10 @@ class TransparencyService:
         )
         return response
 
-    async def get_market_measures(
-        self, _call: Call[transparency_pb.GetMarketMeasuresRequest]
-    ) -> transparency_pb.GetMarketMeasuresResponse:
+    async def get_market_measures(self, _call: Call[pb.GetMarketMeasuresRequest]) -> pb.GetMarketMeasuresResponse:
         reading = await self._readings.refresh()
         currency = reading.records.policy.currency
-        return transparency_pb.GetMarketMeasuresResponse(
+        return pb.GetMarketMeasuresResponse(
             time=timestamp(reading.records.now_us),
             currency_code=currency,
             currency_digits=get_currency_digits(currency),
@@ -261,12 +243,10 @@ class TransparencyService:
                 return row
         return None
 
-    def _explain(self, row: lookups.FoundDecision, language: Language) -> transparency_pb.Decision:
+    def _explain(self, row: lookups.FoundDecision, language: Language) -> pb.Decision:
         return explain(row.event, row.decision_id, row.person_id, queries.policy(self._runtime.market), language)
 
-    async def _add_job_numbers(
-        self, decisions: Sequence[transparency_pb.Decision], rows: list[lookups.FoundDecision]
-    ) -> None:
+    async def _add_job_numbers(self, decisions: Sequence[pb.Decision], rows: list[lookups.FoundDecision]) -> None:
         """Modify the decisions to show job numbers instead of job IDs. ``rows`` contains the decisions' events."""
         job_ids = {decision.job_id for decision in decisions} | {
             job_id for row in rows for job_id in get_event_job_ids(row.event)
@@ -293,8 +273,8 @@ def _decode_decision_cursor(token: str) -> lookups.DecisionCursor:
     return lookups.DecisionCursor(sequence, kind, decision_id)
 
 
-def _to_own_measure(measure: Measure, reading: Reading, values: Values, market: Values) -> transparency_pb.OwnMeasure:
-    return transparency_pb.OwnMeasure(
+def _to_own_measure(measure: Measure, reading: Reading, values: Values, market: Values) -> pb.OwnMeasure:
+    return pb.OwnMeasure(
         slug=measure.slug,
         number=measure.number,
         name=measure.name,
@@ -308,10 +288,10 @@ def _to_own_measure(measure: Measure, reading: Reading, values: Values, market: 
 
 def _to_measured_value(
     measure: Measure, reading: Reading, name: str, value: float | None, market: float | None
-) -> transparency_pb.MeasuredValue:
+) -> pb.MeasuredValue:
     label, unit = measure.describe(name)
     window = reading.window if name == SINCE_THE_START else measure.find_window(reading)
-    measured = transparency_pb.MeasuredValue(
+    measured = pb.MeasuredValue(
         name=name, label=label, unit=unit, start_time=timestamp(window.start_us), value=value, market=market
     )
     if name == MINOR_UNITS and isinstance(value, int):

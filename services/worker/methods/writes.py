@@ -19,8 +19,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import NotFound
 from dispatcher.core.ids import TOKEN_BYTES, encode_id
 from dispatcher.market import Market, queries
-from gig.v1.job_service_pb2 import PlaceJobRequest, QuoteJobRequest
-from gig.v1.series_pb2 import CreateSeriesRequest
+from gig.v1 import pb
 from services.calls.call import Call, M
 from services.worker.host.idempotency import build_request_key
 from services.worker.host.market_runtime import MarketRuntime
@@ -61,7 +60,7 @@ LOOKUPS: Mapping[str, Lookup] = {
     "IntakePause": Lookup("zone", lambda runtime, zone: queries.zone_pause(runtime.market, zone)),
 }
 # Requests that create a job or series, and therefore need a new ID.
-_CREATING_REQUESTS = (PlaceJobRequest, QuoteJobRequest, CreateSeriesRequest)
+_CREATING_REQUESTS = (pb.PlaceJobRequest, pb.QuoteJobRequest, pb.CreateSeriesRequest)
 
 
 def has_generic_handler(method: MethodDescriptor) -> bool:

@@ -12,19 +12,18 @@ from dispatcher.market import Market, queries
 from geo.zones.documents import ZoneError
 from geo.zones.geojson import cache_zones, zones_from_geojson
 from geo.zones.zone_set import ZoneSet, describe_zone_changes
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pb
 from services.runtime.warm_process import WarmProcess
 from services.worker.host.market_runtime import MarketRuntime
 
 MAX_CHANGES = 50
 
 
-async def fetch_zones(runtime: MarketRuntime, version: int) -> oversight_pb.GetZonesResponse:
+async def fetch_zones(runtime: MarketRuntime, version: int) -> pb.GetZonesResponse:
     """Return a version of the zones, or the current one if ``version`` is 0. Raise NotFound for an unknown version."""
 
-    def view(market: Market) -> oversight_pb.GetZonesResponse:
-        return oversight_pb.GetZonesResponse(
+    def view(market: Market) -> pb.GetZonesResponse:
+        return pb.GetZonesResponse(
             geojson=queries.zones_geojson(market),
             pauses=queries.pauses(market, runtime.clock.now()),
             version=queries.zones_version(market),
@@ -36,19 +35,17 @@ async def fetch_zones(runtime: MarketRuntime, version: int) -> oversight_pb.GetZ
     try:
         event = await runtime.database.store.event(version)
     except NotFound:
-        event = events_pb.Event()
+        event = pb.Event()
     if not event.HasField("zones_set"):
         raise NotFound("version of the zones", str(version))
 
     body = event.zones_set
-    return oversight_pb.GetZonesResponse(
+    return pb.GetZonesResponse(
         geojson=body.geojson, version=version, previous_version=body.previous_sequence, set_time=event.time
     )
 
 
-async def preview_zones(
-    runtime: MarketRuntime, zones: ZoneSet, repairs: Sequence[str]
-) -> oversight_pb.SetZonesResponse:
+async def preview_zones(runtime: MarketRuntime, zones: ZoneSet, repairs: Sequence[str]) -> pb.SetZonesResponse:
     """Build the response to a validate-only request, describing what the new zones would change."""
     current_zones, version = await runtime.read(lambda market: (queries.zones(market), queries.zones_version(market)))
 
@@ -57,7 +54,7 @@ async def preview_zones(
     if len(sentences) > MAX_CHANGES:
         sentences = [*sentences[:MAX_CHANGES], f"and {len(sentences) - MAX_CHANGES} more changes"]
 
-    return oversight_pb.SetZonesResponse(zones=len(zones.zones), repairs=repairs, changes=sentences, version=version)
+    return pb.SetZonesResponse(zones=len(zones.zones), repairs=repairs, changes=sentences, version=version)
 
 
 # The longest document to parse in this process, in characters. Parsing one of this size takes a few milliseconds.

@@ -15,8 +15,7 @@ from dispatcher.languages.reasons import copy_with_sentences, format_record_reas
 from dispatcher.market.state.positions import decode_moved_numbers, decode_moves_e7
 from dispatcher.measures.records.distance_tracker import compute_step_metres
 from geo.units import E7, from_e7
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.worker.privacy.work_log import extract_own_part
 
 Row = dict[str, Any]
@@ -52,9 +51,9 @@ class CourierTrail:
     def add(self, bodies: Sequence[bytes]) -> None:
         """Process serialised events, ignoring those that do not concern the courier."""
         for body in bodies:
-            self._add_event(events_pb.Event.FromString(body))
+            self._add_event(pb.Event.FromString(body))
 
-    def _add_event(self, event: events_pb.Event) -> None:
+    def _add_event(self, event: pb.Event) -> None:
         own_event = extract_own_part(event, self.person_id)
         if own_event is not None:
             self._write(self.work_log, MessageToDict(own_event, preserving_proto_field_name=True))
@@ -82,12 +81,12 @@ class CourierTrail:
             case "offer_answered" if event.offer_answered.courier_id == self.person_id:
                 answer = event.offer_answered
                 row = self.open_offers.pop(answer.offer_id, {})
-                row["outcome"] = courier_pb.OfferOutcome.Name(answer.outcome)
+                row["outcome"] = pb.OfferOutcome.Name(answer.outcome)
                 row["reason"] = format_record_reason(answer)
                 row["answer_time"] = event.time.ToJsonString()
                 self._write(self.offers, row)
 
-    def _add_round(self, event: events_pb.Event) -> None:
+    def _add_round(self, event: pb.Event) -> None:
         """Write the courier's new position if they moved in this round."""
         numbers = decode_moved_numbers(event.round_settled)
         index = int(np.searchsorted(numbers, self.number))
@@ -97,7 +96,7 @@ class CourierTrail:
             self.longitude_e7 += longitude
             self._write_location(event)
 
-    def _write_location(self, event: events_pb.Event) -> None:
+    def _write_location(self, event: pb.Event) -> None:
         row: Row = {
             "time": event.time.ToJsonString(),
             "latitude": from_e7(self.latitude_e7),

@@ -26,7 +26,7 @@ from dispatcher.log.privacy.erasure import check_known, is_known
 from dispatcher.log.sql import DATABASE_ERRORS, fetch_only_row, query
 from dispatcher.market import queries
 from dispatcher.market.people.personal_data import OPEN_ACCOUNT
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.runtime.logs import redact_error
 from services.runtime.tasks import end_tasks
 from services.worker.host.erasure import new_pseudonym
@@ -81,7 +81,7 @@ class Erasure:
 
     pseudonym: str = ""
     events: int = 0
-    postponed: types_pb.PostponedErasure | None = None
+    postponed: pb.PostponedErasure | None = None
 
 
 async def carry_out(parts: ErasureParts, dsn: str, person_id: str, pseudonym: str) -> Erasure:

@@ -33,14 +33,7 @@ from dispatcher.log.privacy.erasure import check_known
 from dispatcher.log.sql import query, transaction
 from dispatcher.market import Market, queries
 from dispatcher.market.state.standing import level_to_proto
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import series_pb2 as series_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.types_pb2 import Reason
+from gig.v1 import pb
 from services.runtime.progress import log_progress
 from services.runtime.tasks import take_turns
 from services.worker.host.devices import list_devices
@@ -57,7 +50,7 @@ CHUNK_BYTES = 64 * 1024
 # The number of events that each query scans.
 EVENTS_PER_QUERY = 20_000
 # The leading bytes of a serialised RoundSettled event.
-ROUND_TAG = events_pb.Event(round_settled=events_pb.RoundSettled()).SerializeToString()[:-1]
+ROUND_TAG = pb.Event(round_settled=pb.RoundSettled()).SerializeToString()[:-1]
 SERIES_EVENTS = get_bodies_with("series")
 PHASES = ("offline", "waiting", "to_pickup", "at_pickup", "with_job")
 
@@ -175,7 +168,7 @@ def _build_profile(market: Market, person_id: str, now_us: int, measured_us: int
         # Only couriers have measures. For anyone else, use the current time, because the measures' timestamp can be
         # that of the last event and could therefore reveal an offer.
         "measures_time": timestamp(measured_us if person_id in queries.couriers(market) else now_us).ToJsonString(),
-        "standing": policy_pb.StandingLevel.Name(level_to_proto(account.level)),
+        "standing": pb.StandingLevel.Name(level_to_proto(account.level)),
         "score": book.score(person_id, now_us / SECOND, queries.score_rules(market)),
         "ratings": book.rated[person_id].ratings if person_id in book.rated else 0,
         "blocked_with": queries.blocked_with(market, person_id),
@@ -194,7 +187,7 @@ def _build_profile(market: Market, person_id: str, now_us: int, measured_us: int
 
 async def _read_jobs(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIterator[Row]:
     async for row in _read_rows(pool, "jobs_of_person", market_id, person_id):
-        job = job_pb.Job.FromString(row["body"])
+        job = pb.Job.FromString(row["body"])
         if job.client_id == person_id:
             redact_job_for_client(job)
             redact_change_for_client(job.change)
@@ -208,7 +201,7 @@ async def _read_jobs(pool: asyncpg.Pool, market_id: str, person_id: str) -> Asyn
 async def _read_dropoffs(pool: asyncpg.Pool, market_id: str, courier_id: str) -> dict[str, tuple[float, float]]:
     dropoffs = {}
     async for row in take_turns(_read_rows(pool, "jobs_of_person", market_id, courier_id)):
-        job = job_pb.Job.FromString(row["body"])
+        job = pb.Job.FromString(row["body"])
         position = job.stops[-1].place.position
         dropoffs[job.job_id] = position.latitude, position.longitude
     return dropoffs
@@ -216,9 +209,9 @@ async def _read_dropoffs(pool: asyncpg.Pool, market_id: str, courier_id: str) ->
 
 async def _read_series(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIterator[Row]:
     """Yield the latest state of each of a client's job series."""
-    latest: dict[str, series_pb.JobSeries] = {}
+    latest: dict[str, pb.JobSeries] = {}
     async for row in _read_rows(pool, "series_of_person", market_id, person_id, sorted(SERIES_EVENTS)):
-        event = events_pb.Event.FromString(row["body"])
+        event = pb.Event.FromString(row["body"])
         series = event_body(event).series
         if series.client_id == person_id:
             series.ClearField("pin")
@@ -236,7 +229,7 @@ async def _read_shifts(pool: asyncpg.Pool, market_id: str, person_id: str) -> As
 async def _read_timesheet(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIterator[Row]:
     """Yield the latest version of each hourly-paid shift. Corrections are exported with the decisions."""
     async for row in _read_rows(pool, "shifts_of_month", market_id, person_id, datetime.min, datetime.max):
-        yield _to_row(get_event_shift(events_pb.Event.FromString(row["body"])))
+        yield _to_row(get_event_shift(pb.Event.FromString(row["body"])))
 
 
 async def _read_pay(pool: asyncpg.Pool, market_id: str, person_id: str, *, transfers: bool) -> AsyncIterator[Row]:
@@ -248,18 +241,18 @@ async def _read_pay(pool: asyncpg.Pool, market_id: str, person_id: str, *, trans
             "time": _format_time(row["time"]),
             "job_id": row["job_id"],
             "review_id": row["review_id"],
-            "account": types_pb.Account.Name(row["account"]),
-            "kind": types_pb.PriceLineKind.Name(row["kind"]),
+            "account": pb.Account.Name(row["account"]),
+            "kind": pb.PriceLineKind.Name(row["kind"]),
             "minor_units": row["minor_units"],
             "currency_code": row["currency_code"],
-            "rule": format_reason(Reason.FromString(row["why"]) if row["why"] else row["rule"]),
+            "rule": format_reason(pb.Reason.FromString(row["why"]) if row["why"] else row["rule"]),
         }
 
 
 async def _read_ratings(pool: asyncpg.Pool, market_id: str, person_id: str, *, received: bool) -> AsyncIterator[Row]:
     async for row in _read_rows(pool, "ratings_of_person", market_id, person_id):
         if (row["rated_id"] == person_id) == received:
-            rating = rating_pb.Rating.FromString(row["body"])
+            rating = pb.Rating.FromString(row["body"])
             rating.ClearField("rater_id" if received else "rated_id")
             yield _to_row(rating)
 
@@ -267,7 +260,7 @@ async def _read_ratings(pool: asyncpg.Pool, market_id: str, person_id: str, *, r
 async def _read_given_ratings(runtime: MarketRuntime, person_id: str) -> AsyncIterator[Row]:
     """Yield the ratings that a person has given, including those still hidden from the other party."""
 
-    def view(market: Market) -> dict[str, rating_pb.Rating]:
+    def view(market: Market) -> dict[str, pb.Rating]:
         return {rating.job_id: rating for rating in queries.hidden_ratings_by(market, person_id)}
 
     hidden_by_job = await runtime.read(view)
@@ -280,18 +273,16 @@ async def _read_given_ratings(runtime: MarketRuntime, person_id: str) -> AsyncIt
         yield _to_row(rating)
 
 
-async def _read_decisions(
-    pool: asyncpg.Pool, market_id: str, person_id: str, policy: policy_pb.Policy
-) -> AsyncIterator[Row]:
+async def _read_decisions(pool: asyncpg.Pool, market_id: str, person_id: str, policy: pb.Policy) -> AsyncIterator[Row]:
     async for row in _read_rows(pool, "decisions_of_person", market_id, person_id):
-        event = events_pb.Event.FromString(row["body"])
+        event = pb.Event.FromString(row["body"])
         decision = explain(event, row["decision_id"], person_id, policy)
         yield _to_row(redact_decision_for_person(decision))
 
 
 async def _read_reviews(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIterator[Row]:
     async for row in _read_rows(pool, "reviews_of_person", market_id, person_id):
-        review = transparency_pb.Review.FromString(row["body"])
+        review = pb.Review.FromString(row["body"])
         review.ClearField("rating")
         if not review.HasField("decide_time"):
             del review.opinions[:]
@@ -304,7 +295,7 @@ async def _read_opinions(pool: asyncpg.Pool, market_id: str, person_id: str) -> 
             "review_id": row["review_id"],
             "time": _format_time(row["time"]),
             "time_spent_s": row["spent"].total_seconds(),
-            "outcome": transparency_pb.ReviewOutcome.Name(row["outcome"]),
+            "outcome": pb.ReviewOutcome.Name(row["outcome"]),
         }
 
 
@@ -331,7 +322,7 @@ async def read_trail(pool: asyncpg.Pool, market_id: str, trail: CourierTrail, la
     marks = (
         ROUND_TAG,
         trail.person_id.encode("utf-8"),
-        policy_pb.Policy(currency_code=currency_code).SerializeToString(),
+        pb.Policy(currency_code=currency_code).SerializeToString(),
     )
 
     report = log_progress(log, "reading the log for an export")

@@ -6,18 +6,7 @@ from typing import Any
 
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 
-from gig.v1 import access_service_pb2 as access_pb
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import people_service_pb2 as people_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import series_pb2 as series_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.months_pb2 import Shift
-from gig.v1.webhook_service_pb2 import Webhook
+from gig.v1 import pb
 from services.worker.privacy.work_log import EVENT_FIELDS, Fields
 
 SCHEMA_FILE = "schema.json"
@@ -48,7 +37,7 @@ def build_schema() -> dict[str, Any]:
     def ref(message: Any) -> dict[str, Any]:
         return _add_reference(message.DESCRIPTOR, defs)
 
-    event: Any = events_pb.Event.DESCRIPTOR  # its declared type includes the descriptors of protobuf's C extension
+    event: Any = pb.Event.DESCRIPTOR  # its declared type includes the descriptors of protobuf's C extension
     amount = _object(
         sequence=INTEGER,
         time=MOMENT,
@@ -69,28 +58,28 @@ def build_schema() -> dict[str, Any]:
             score=NUMBER,
             ratings=INTEGER,
             blocked_with=_list(TEXT),
-            devices=_list(ref(access_pb.Device)),
-            webhooks=_list(ref(Webhook)),
-            account=ref(types_pb.PersonBalance),
-            profile=ref(people_pb.Profile),
-            admission=ref(courier_pb.Admission),
-            courier=ref(courier_pb.Courier),
+            devices=_list(ref(pb.Device)),
+            webhooks=_list(ref(pb.Webhook)),
+            account=ref(pb.PersonBalance),
+            profile=ref(pb.Profile),
+            admission=ref(pb.Admission),
+            courier=ref(pb.Courier),
         ),
         "locations": _object(
             time=MOMENT, latitude=NUMBER, longitude=NUMBER, sequence=INTEGER, from_dropoff_metres=NUMBER
         ),
-        "offers": _object(offer=ref(offer_pb.Offer), outcome=TEXT, reason=TEXT, answer_time=MOMENT),
+        "offers": _object(offer=ref(pb.Offer), outcome=TEXT, reason=TEXT, answer_time=MOMENT),
         "work_log": _describe_fields(event, EVENT_FIELDS, defs),
-        "jobs": ref(job_pb.Job),
-        "series": ref(series_pb.JobSeries),
+        "jobs": ref(pb.Job),
+        "series": ref(pb.JobSeries),
         "shifts": _object(time=MOMENT, phase=TEXT),
-        "timesheet": ref(Shift),
+        "timesheet": ref(pb.Shift),
         "pay": amount,
         "transfers": amount,
-        "ratings_received": ref(rating_pb.Rating),
-        "ratings_given": ref(rating_pb.Rating),
-        "decisions": ref(transparency_pb.Decision),
-        "reviews": ref(transparency_pb.Review),
+        "ratings_received": ref(pb.Rating),
+        "ratings_given": ref(pb.Rating),
+        "decisions": ref(pb.Decision),
+        "reviews": ref(pb.Review),
         "accesses": _object(time=MOMENT, role=TEXT, method=TEXT, about=TEXT),
         "reviews_decided": _object(review_id=TEXT, time=MOMENT, time_spent_s=NUMBER, outcome=TEXT),
     }

@@ -11,7 +11,7 @@ from dispatcher.log.privacy.retention import apply_retention
 from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import open_pool
 from dispatcher.market import queries
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from services.runtime.logs import redact_error
 from services.runtime.tasks import PeriodicTask
 from services.runtime.warm_process import run_in_child
@@ -33,7 +33,7 @@ class Retention(PeriodicTask):
         if self._runtime.accepting and policy.HasField("privacy"):
             await self._retain(policy.privacy, dict(queries.numbers_by_id(self._runtime.market)))
 
-    async def _retain(self, privacy: policy_pb.PrivacyPolicy, numbers: dict[str, int]) -> None:
+    async def _retain(self, privacy: pb.PrivacyPolicy, numbers: dict[str, int]) -> None:
         market_id = self._runtime.market_id
         now_us = self._runtime.clock.now()
 
@@ -52,6 +52,6 @@ def retain_in_process(dsn: str, market_id: str, privacy: bytes, now_us: int, num
 
     async def run() -> dict[str, int]:
         async with await open_pool(dsn, size=1) as pool:
-            return await apply_retention(pool, market_id, policy_pb.PrivacyPolicy.FromString(privacy), now_us, numbers)
+            return await apply_retention(pool, market_id, pb.PrivacyPolicy.FromString(privacy), now_us, numbers)
 
     return asyncio.run(run())

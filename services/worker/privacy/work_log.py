@@ -8,9 +8,7 @@ from typing import Any
 from google.protobuf.message import Message
 
 from dispatcher.core.messages import copy_message
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # Maps each field to keep to the subfields to keep within it. A field with no listed subfields is kept whole.
 Fields = dict[str, "Fields"]
@@ -75,11 +73,11 @@ BODY_FIELDS: Fields = {
 }
 # In these events, the platform's ledger posting is its commission on the courier's job.
 JOB_ENDS = ("job_completed", "job_failed", "job_cancelled")
-PLATFORM = types_pb.ACCOUNT_PLATFORM
+PLATFORM = pb.ACCOUNT_PLATFORM
 EVENT_FIELDS = _fields("sequence", "time", "driven") | BODY_FIELDS
 
 
-def extract_own_part(event: events_pb.Event, courier_id: str) -> events_pb.Event | None:
+def extract_own_part(event: pb.Event, courier_id: str) -> pb.Event | None:
     """Return a copy of an event with only the courier's own data, or None if there is none. Policies are public."""
     kind = event.WhichOneof("body")
     if kind not in BODY_FIELDS:
@@ -104,7 +102,7 @@ def _keep_own(kind: str, body: Any, courier_id: str) -> bool:
         case "offer_made":
             return bool(body.offer.courier_id == courier_id)
         case "job_rated" | "rating_revised":
-            return bool(body.rating.rated_id == courier_id and body.rating.rater == job_pb.ACTOR_CLIENT)
+            return bool(body.rating.rated_id == courier_id and body.rating.rater == pb.ACTOR_CLIENT)
         case "standing_changed":
             return bool(body.change.person_id == courier_id)
 
@@ -112,8 +110,8 @@ def _keep_own(kind: str, body: Any, courier_id: str) -> bool:
     if "postings" not in BODY_FIELDS[kind]:
         return names_courier
 
-    def is_pay(leg: types_pb.Posting) -> bool:
-        return leg.account == types_pb.ACCOUNT_COURIER and leg.holder_id == courier_id
+    def is_pay(leg: pb.Posting) -> bool:
+        return leg.account == pb.ACCOUNT_COURIER and leg.holder_id == courier_id
 
     shows_commission = names_courier and kind in JOB_ENDS
     _keep_rows(body.postings.legs, lambda leg: is_pay(leg) or (shows_commission and leg.account == PLATFORM))

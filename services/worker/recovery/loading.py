@@ -12,7 +12,7 @@ from dispatcher.log.files import replay_error
 from dispatcher.log.store import FROM_THE_END, LogReader, LogUpdate, poll_logs
 from dispatcher.market import Market
 from dispatcher.measures import Measures
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.runtime.failures import Failures, Loop
 from services.runtime.tasks import take_turns
 from services.worker.host.applied_event import AppliedEvent, capture_event
@@ -152,7 +152,7 @@ class Loader:
         copy.market.next_due()  # discards obsolete deadlines, as the writer's scheduler does
         return True
 
-    def _add(self, copy: MarketCopy, event: events_pb.Event) -> None:
+    def _add(self, copy: MarketCopy, event: pb.Event) -> None:
         try:
             copy.add(event)
         except Exception as error:  # a damaged event can raise any exception
@@ -211,7 +211,7 @@ class Loader:
         self.snapshots.begin_interval(market.sequence, cost_s)
 
 
-async def _read_until(reader: LogReader, after: int, last: int) -> AsyncIterator[events_pb.Event]:
+async def _read_until(reader: LogReader, after: int, last: int) -> AsyncIterator[pb.Event]:
     """Yield the events in the range ``(after, last]``, periodically letting other tasks run."""
     async for event in take_turns(reader.read(after)):
         if event.sequence > last:

@@ -14,7 +14,7 @@ from dispatcher.core.times import timestamp_us
 from dispatcher.log.store import LogUpdate
 from dispatcher.market import Market
 from dispatcher.measures import Measures
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.runtime.failures import Failures
 from services.worker.host.applied_event import AppliedEvent, capture_event
 from services.worker.streams.messages import RecentMessages
@@ -46,7 +46,7 @@ class MarketCopy:
         self.recent = RecentMessages()
         self.waiting: list[AppliedEvent] = []
 
-    def add(self, event: events_pb.Event) -> None:
+    def add(self, event: pb.Event) -> None:
         """Apply the next event. A damaged event can raise any exception."""
         self.market.apply([event])
         apply_to_measures(self.measures, event, self._failures)
@@ -58,7 +58,7 @@ class MarketCopy:
             if event.sequence > self.waiting_after:
                 self.waiting.append(applied)
 
-    def rebuild_messages(self, event: events_pb.Event) -> None:
+    def rebuild_messages(self, event: pb.Event) -> None:
         """Buffer the messages for an event that is already included in the market's snapshot.
 
         The event is not reapplied, so the messages show jobs and couriers in their current state.
@@ -73,7 +73,7 @@ class MarketCopy:
             self.waiting = [applied for applied in self.waiting if applied.event.sequence > drop_until]
         self.waiting_after = max(self.waiting_after, drop_until)
 
-    def continues(self, news: LogUpdate, events: Sequence[events_pb.Event]) -> bool:
+    def continues(self, news: LogUpdate, events: Sequence[pb.Event]) -> bool:
         """Return whether this replica is still a prefix of the log. If not, it must be reloaded.
 
         Args:

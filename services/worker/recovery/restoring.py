@@ -17,7 +17,7 @@ from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market
 from dispatcher.measures import Measures
 from dispatcher.measures.records.window import WHOLE_LOG
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.worker.host.applied_event import capture_event
 from services.worker.recovery.snapshots import SnapshotSchedule, save_snapshot
 from services.worker.recovery.summaries import save_whole_measures
@@ -30,7 +30,7 @@ INT16 = 2**15
 async def restore(
     pool: asyncpg.Pool,
     market_id: str,
-    events: Iterable[events_pb.Event],
+    events: Iterable[pb.Event],
     report: Callable[[int], None] = lambda _sequence: None,
 ) -> LogVerifier:
     """Restore events into an empty market and return the verification result.
@@ -88,7 +88,7 @@ async def restore(
     return verifier
 
 
-def _add_rows(rows: Rows, market: Market, event: events_pb.Event) -> None:
+def _add_rows(rows: Rows, market: Market, event: pb.Event) -> None:
     """Apply an event to the market and add its projection rows. Raise ValueError if they cannot be stored."""
     market.apply([event])
     applied = capture_event(market, event)

@@ -16,7 +16,7 @@ from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import FROM_THE_END, LogReader, LogStore, open_pool
 from dispatcher.market import Market
 from dispatcher.measures import Measures
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.runtime.logs import redact_error, redacted_traceback
 from services.runtime.settings import SNAPSHOT_EVERY
 from services.runtime.tasks import PeriodicTask
@@ -201,7 +201,7 @@ def parse_measures(text: str) -> Measures | None:
         return None
 
 
-def _try_to_apply(measures: Measures | None, event: events_pb.Event) -> Measures | None:
+def _try_to_apply(measures: Measures | None, event: pb.Event) -> Measures | None:
     """Apply the event and return the measures, or None on failure. The main process reports the error itself."""
     if measures is None:
         return None

@@ -10,9 +10,7 @@ from collections.abc import Sequence
 from dispatcher.core.times import timestamp_us
 from dispatcher.explain.alerts import Alert
 from dispatcher.market.couriers.decide import SILENT_PHONE
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.events_pb2 import CourierOffline
+from gig.v1 import pb
 from services.worker.host.applied_event import AppliedEvent
 
 # Alerts for events that do not require an answer. None means no alert. Other notices default to Alert.MESSAGE.
@@ -25,14 +23,14 @@ _ALERT_BY_EVENT = {
     "work_reported_late": None,
 }
 
-SentMessage = tuple[AppliedEvent, courier_pb.ConnectResponse]
+SentMessage = tuple[AppliedEvent, pb.ConnectResponse]
 
 
 def choose_alerts(messages: Sequence[SentMessage], *, is_employed: bool) -> dict[Alert, int]:
     """Choose the alerts for a courier's messages from one commit. Map each to its expiry in market time, or 0."""
     alerts: dict[Alert, int] = {}
     closed_offers = (message.offer_closed for _, message in messages)
-    accepted_ids = {offer.offer_id for offer in closed_offers if offer.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED}
+    accepted_ids = {offer.offer_id for offer in closed_offers if offer.outcome == pb.OFFER_OUTCOME_ACCEPTED}
 
     for applied, message in messages:
         kind = message.WhichOneof("message")
@@ -49,7 +47,7 @@ def choose_alerts(messages: Sequence[SentMessage], *, is_employed: bool) -> dict
                     alerts[Alert.RESERVATION] = until_us
             case "confirmation_request":
                 alerts[Alert.CONFIRMATION] = timestamp_us(message.confirmation_request.confirm_by_time)
-            case "change" if message.change.state == job_pb.JOB_CHANGE_STATE_ASKED:
+            case "change" if message.change.state == pb.JOB_CHANGE_STATE_ASKED:
                 alerts[Alert.CHANGE_REQUEST] = timestamp_us(message.change.expire_time)
             case "notice" if _is_unexpected(applied.event.courier_offline):
                 alerts[Alert.OFFLINE] = 0
@@ -63,11 +61,11 @@ def choose_alerts(messages: Sequence[SentMessage], *, is_employed: bool) -> dict
     return alerts
 
 
-def _is_unexpected(offline: CourierOffline) -> bool:
+def _is_unexpected(offline: pb.CourierOffline) -> bool:
     """Return whether the shift probably ended without the courier's knowledge."""
     return offline.reason == SILENT_PHONE or offline.shift.needs_check
 
 
 def _is_by_courier(applied: AppliedEvent) -> bool:
     body = getattr(applied.event, applied.kind)
-    return getattr(body, "by", None) == job_pb.ACTOR_COURIER
+    return getattr(body, "by", None) == pb.ACTOR_COURIER

@@ -9,7 +9,7 @@ from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.market.job_model.lifecycle import COMPLETED, HELD
 from dispatcher.market.job_model.stops import FIRST, LAST, ready_us
 from dispatcher.market.queries.tracking import ShownCourier
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 
 # Bucket labels, keyed by the maximum number of seconds between showing an ETA and the actual arrival.
 REMAINING = {120: "0-2 min", 300: "2-5 min", 900: "5-15 min", inf: "over 15 min"}
@@ -35,7 +35,7 @@ class EtaScores:
             if eta_s and (not samples or now_s - samples[-1][0] >= SAMPLE_EVERY_S):
                 samples.append((now_s, eta_s))
 
-    def score(self, job: job_pb.Job) -> None:
+    def score(self, job: pb.Job) -> None:
         """Score a completed job's samples, or discard them if the job was unassigned or ended in any other way."""
         if job.state in HELD:
             return

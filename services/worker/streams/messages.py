@@ -20,9 +20,7 @@ from dispatcher.languages.reasons import format_record_reason
 from dispatcher.ledger.journal import sum_earnings
 from dispatcher.market.shared.plausibility import describe_consequence, describe_flag
 from dispatcher.market.state.demand import is_advice
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from services.worker.host.applied_event import AppliedEvent
 
 # --- Building messages
@@ -30,7 +28,7 @@ from services.worker.host.applied_event import AppliedEvent
 # Maximum number of messages per event. They are numbered from sequence * NUMBERS_PER_EVENT upwards.
 NUMBERS_PER_EVENT = 8
 
-Message = courier_pb.ConnectResponse
+Message = pb.ConnectResponse
 # A courier ID and an unnumbered message, or None if the event does not generate a message.
 CourierMessage = tuple[str, Message] | None
 
@@ -58,132 +56,132 @@ def build_messages(applied: AppliedEvent) -> Iterator[tuple[str, Message]]:
         yield courier.courier_id, Message(number=number + NUMBERS_PER_EVENT - 1, courier=courier)
 
 
-def _offer(body: events_pb.OfferMade) -> CourierMessage:
+def _offer(body: pb.OfferMade) -> CourierMessage:
     return body.offer.courier_id, Message(offer=copy_offer_for_courier(body.offer))
 
 
-def _offer_closed(body: events_pb.OfferAnswered | events_pb.ReservationAnswered) -> CourierMessage:
-    reason = format_record_reason(body) if isinstance(body, events_pb.OfferAnswered) else body.reason
-    closed = courier_pb.OfferClosed(offer_id=body.offer_id, outcome=body.outcome, reason=reason)
+def _offer_closed(body: pb.OfferAnswered | pb.ReservationAnswered) -> CourierMessage:
+    reason = format_record_reason(body) if isinstance(body, pb.OfferAnswered) else body.reason
+    closed = pb.OfferClosed(offer_id=body.offer_id, outcome=body.outcome, reason=reason)
     return body.courier_id, Message(offer_closed=closed)
 
 
-def _reservation_offered(body: events_pb.ReservationOffered) -> CourierMessage:
-    offer = courier_pb.ReservationOffer(offer=copy_offer_for_courier(body.offer))
+def _reservation_offered(body: pb.ReservationOffered) -> CourierMessage:
+    offer = pb.ReservationOffer(offer=copy_offer_for_courier(body.offer))
     return body.offer.courier_id, Message(reservation_offer=offer)
 
 
-def _confirmation_requested(body: events_pb.ConfirmationRequested) -> CourierMessage:
-    request = courier_pb.ConfirmationRequest(
+def _confirmation_requested(body: pb.ConfirmationRequested) -> CourierMessage:
+    request = pb.ConfirmationRequest(
         job_id=body.job_id, pickup_time=body.pickup_time, confirm_by_time=body.confirm_by_time
     )
     return body.courier_id, Message(confirmation_request=request)
 
 
-def _reservation_ended(body: events_pb.ReservationEnded) -> CourierMessage:
+def _reservation_ended(body: pb.ReservationEnded) -> CourierMessage:
     """Build a notice that a reservation has ended, unless the courier handed the job back."""
     if body.postings.legs:  # the courier is compensated
         text = sentences.explain_late_reservation_end(body, sum_earnings(body.postings, body.courier_id))
     elif body.decision_id:
         text = sentences.explain_reservation_end(body)
-    elif body.cause == events_pb.RESERVATION_END_CANCELLED:
+    elif body.cause == pb.RESERVATION_END_CANCELLED:
         text = f"Job {body.job_id}, which you had reserved, was cancelled."
-    elif body.cause == events_pb.RESERVATION_END_CHANGED:
+    elif body.cause == pb.RESERVATION_END_CHANGED:
         text = f"Job {body.job_id}, which you had reserved, has changed. You no longer have to do it."
-    elif body.cause == events_pb.RESERVATION_END_UNASSIGNED:
+    elif body.cause == pb.RESERVATION_END_UNASSIGNED:
         text = f"Job {body.job_id} is no longer reserved for you. {sentences.NO_CONSEQUENCE}"
     else:
         return None
 
-    notice = courier_pb.Notice(text=text, decision_id=body.decision_id, job_id=body.job_id)
+    notice = pb.Notice(text=text, decision_id=body.decision_id, job_id=body.job_id)
     return body.courier_id, Message(notice=notice)
 
 
-def _change_accepted(body: events_pb.ChangeAccepted) -> CourierMessage:
+def _change_accepted(body: pb.ChangeAccepted) -> CourierMessage:
     """Ask the courier to answer a change, or notify them if paid by the hour. Otherwise the job update is enough."""
-    if body.change.state == job_pb.JOB_CHANGE_STATE_ASKED:
+    if body.change.state == pb.JOB_CHANGE_STATE_ASKED:
         return body.change.courier_id, Message(change=body.change)
     if not body.paid_by_hour:
         return None
 
     text = "A client changed one of your jobs. Check your stops."
-    return body.change.courier_id, Message(notice=courier_pb.Notice(text=text, kind=courier_pb.NOTICE_KIND_JOB_CHANGED))
+    return body.change.courier_id, Message(notice=pb.Notice(text=text, kind=pb.NOTICE_KIND_JOB_CHANGED))
 
 
-def _change_answered(body: events_pb.ChangeAnswered) -> CourierMessage:
+def _change_answered(body: pb.ChangeAnswered) -> CourierMessage:
     return body.change.courier_id, Message(change=body.change)
 
 
-def _job_released(body: events_pb.JobReleased) -> CourierMessage:
+def _job_released(body: pb.JobReleased) -> CourierMessage:
     """Build a notice if the job was unassigned because the vehicle had no room for it."""
     if not body.no_room:
         return None
 
     text = f"Job {body.job_id} no longer fits in your vehicle, so it was unassigned. {sentences.NO_CONSEQUENCE}"
-    return body.courier_id, Message(notice=courier_pb.Notice(text=text, job_id=body.job_id))
+    return body.courier_id, Message(notice=pb.Notice(text=text, job_id=body.job_id))
 
 
-def _job_failed(body: events_pb.JobFailed) -> CourierMessage:
+def _job_failed(body: pb.JobFailed) -> CourierMessage:
     """Build a notice if the job was failed automatically after lost contact, which is a contestable decision."""
-    if body.by != job_pb.ACTOR_RULE or not body.decision_id:
+    if body.by != pb.ACTOR_RULE or not body.decision_id:
         return None
 
     amount = sum_earnings(body.postings, body.courier_id)
     text = sentences.explain_lost_contact(body, amount)
-    return body.courier_id, Message(notice=courier_pb.Notice(text=text, decision_id=body.decision_id))
+    return body.courier_id, Message(notice=pb.Notice(text=text, decision_id=body.decision_id))
 
 
-def _reported_late(body: events_pb.WorkReportedLate) -> CourierMessage:
+def _reported_late(body: pb.WorkReportedLate) -> CourierMessage:
     text = f"Job {body.job_id} was changed or reassigned, so an operator needs to review your report."
-    return body.courier_id, Message(notice=courier_pb.Notice(text=text, waiting_report_job_id=body.job_id))
+    return body.courier_id, Message(notice=pb.Notice(text=text, waiting_report_job_id=body.job_id))
 
 
-def _standing_changed(body: events_pb.StandingChanged) -> CourierMessage:
+def _standing_changed(body: pb.StandingChanged) -> CourierMessage:
     text = sentences.explain_standing(body.change)
-    notice = courier_pb.Notice(text=text, decision_id=body.decision_id, contest_by_time=body.contest_by_time)
+    notice = pb.Notice(text=text, decision_id=body.decision_id, contest_by_time=body.contest_by_time)
     return body.change.person_id, Message(notice=notice)
 
 
-def _rating_revised(body: events_pb.RatingRevised) -> CourierMessage:
+def _rating_revised(body: pb.RatingRevised) -> CourierMessage:
     text = f"A reviewer changed the rating for job {body.rating.job_id}: {body.reason}"
-    return body.rating.rated_id, Message(notice=courier_pb.Notice(text=text, decision_id=body.rating.decision_id))
+    return body.rating.rated_id, Message(notice=pb.Notice(text=text, decision_id=body.rating.decision_id))
 
 
-def _progress_flagged(body: events_pb.ProgressFlagged) -> CourierMessage:
+def _progress_flagged(body: pb.ProgressFlagged) -> CourierMessage:
     text = f"{describe_flag(body.flag)} {describe_consequence(body.flag)}"
-    return body.flag.courier_id, Message(notice=courier_pb.Notice(text=text, decision_id=body.decision_id))
+    return body.flag.courier_id, Message(notice=pb.Notice(text=text, decision_id=body.decision_id))
 
 
-def _review_decided(body: events_pb.ReviewDecided) -> CourierMessage:
+def _review_decided(body: pb.ReviewDecided) -> CourierMessage:
     review = body.review
-    notice = courier_pb.Notice(text=sentences.explain_contest_reply(review), decision_id=review.decision_id)
+    notice = pb.Notice(text=sentences.explain_contest_reply(review), decision_id=review.decision_id)
     return review.subject_id, Message(notice=notice)
 
 
-def _nudge(body: events_pb.NudgeSent) -> CourierMessage:
+def _nudge(body: pb.NudgeSent) -> CourierMessage:
     if is_advice(body.nudge):  # already returned in the response to the courier's request
         return None
-    notice = courier_pb.Notice(text=sentences.describe_nudge(body.nudge), nudge=body.nudge)
+    notice = pb.Notice(text=sentences.describe_nudge(body.nudge), nudge=body.nudge)
     return body.nudge.courier_id, Message(notice=notice)
 
 
-def _operator_acted(body: events_pb.OperatorActed) -> CourierMessage:
+def _operator_acted(body: pb.OperatorActed) -> CourierMessage:
     """Build a notice for the courier affected by an intervention, unless a change of standing will notify them."""
     courier_id = body.intervention.courier_id
     if not courier_id or body.intervention.changes_standing:
         return None
 
     text = sentences.explain_intervention(body, sum_earnings(body.postings, courier_id))
-    return courier_id, Message(notice=courier_pb.Notice(text=text, decision_id=body.decision_id))
+    return courier_id, Message(notice=pb.Notice(text=text, decision_id=body.decision_id))
 
 
-def _documents_expiring(body: events_pb.DocumentsExpiring, zone: tzinfo) -> CourierMessage:
-    return body.courier_id, Message(notice=courier_pb.Notice(text=sentences.describe_expiring_documents(body, zone)))
+def _documents_expiring(body: pb.DocumentsExpiring, zone: tzinfo) -> CourierMessage:
+    return body.courier_id, Message(notice=pb.Notice(text=sentences.describe_expiring_documents(body, zone)))
 
 
-def _offline(body: events_pb.CourierOffline) -> CourierMessage:
+def _offline(body: pb.CourierOffline) -> CourierMessage:
     decision_id = body.decision_id if body.shift.needs_check else ""
-    notice = courier_pb.Notice(text="You're offline.", decision_id=decision_id, kind=courier_pb.NOTICE_KIND_OFFLINE)
+    notice = pb.Notice(text="You're offline.", decision_id=decision_id, kind=pb.NOTICE_KIND_OFFLINE)
     return body.courier_id, Message(notice=notice)
 
 

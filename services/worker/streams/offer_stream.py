@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import AsyncGenerator, Callable
 
 from dispatcher.core.errors import DispatchError, Exhausted
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.calls.errors import FailedCall
 from services.calls.worker import Outbox
@@ -19,15 +19,15 @@ MAX_WAITING = 256
 RETRY_S = 1.0
 
 # Opens a connection for a courier's app.
-Connect = Callable[[Call[courier_pb.Hello], Outbox], Connection]
+Connect = Callable[[Call[pb.Hello], Outbox], Connection]
 
 
 async def stream_offers(
-    connect: Connect, call: Call[courier_pb.WatchOffersRequest]
-) -> AsyncGenerator[courier_pb.WatchOffersResponse, None]:
+    connect: Connect, call: Call[pb.WatchOffersRequest]
+) -> AsyncGenerator[pb.WatchOffersResponse, None]:
     """Yield the welcome message, any missed messages, then new ones. Raises TakenOver if another stream takes over."""
     request = call.request
-    hello = courier_pb.Hello(
+    hello = pb.Hello(
         courier_id=request.courier_id, resume_token=request.resume_token, last_received=request.last_received
     )
     messages = _Messages()
@@ -37,7 +37,7 @@ async def stream_offers(
         await connection.welcome()
         while (message := await messages.next()) is not None:
             kind = str(message.WhichOneof("message"))
-            yield courier_pb.WatchOffersResponse(number=message.number, **{kind: getattr(message, kind)})
+            yield pb.WatchOffersResponse(number=message.number, **{kind: getattr(message, kind)})
     finally:
         connection.close()
 
@@ -46,12 +46,12 @@ class _Messages:
     """A queue of outgoing messages for one app. Implements services.calls.worker.Outbox."""
 
     def __init__(self) -> None:
-        self._waiting: deque[courier_pb.ConnectResponse] = deque()
+        self._waiting: deque[pb.ConnectResponse] = deque()
         self._changed = asyncio.Event()
         self._ended = False
         self._reason: DispatchError | FailedCall | None = None
 
-    def send(self, message: courier_pb.ConnectResponse) -> None:
+    def send(self, message: pb.ConnectResponse) -> None:
         if len(self._waiting) >= MAX_WAITING:
             self.end(Exhausted("NOT_READ", "the app is not reading this stream: call WatchOffers again", RETRY_S))
         elif not self._ended:
@@ -64,7 +64,7 @@ class _Messages:
             self._reason = reason
             self._changed.set()
 
-    async def next(self) -> courier_pb.ConnectResponse | None:
+    async def next(self) -> pb.ConnectResponse | None:
         """Return the next message, or None once the stream is closed. If it was closed with an error, raise that."""
         while not self._waiting and not self._ended:
             self._changed.clear()

@@ -8,7 +8,7 @@ from operator import attrgetter
 
 from dispatcher.market import Market, queries
 from dispatcher.measures import Measures
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.runtime.failures import Failures, Loop
 from services.worker.host.applied_event import AppliedEvent
 from services.worker.host.live_jobs import LiveJobs
@@ -35,7 +35,7 @@ _PERSON_GETTERS = tuple(
 )
 
 
-def apply_to_measures(measures: Measures, event: events_pb.Event, failures: Failures) -> None:
+def apply_to_measures(measures: Measures, event: pb.Event, failures: Failures) -> None:
     """Apply an event to the measures. On failure, report the error; the event then goes uncounted until a restart."""
     try:
         measures.apply(event)

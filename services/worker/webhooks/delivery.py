@@ -19,7 +19,7 @@ from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.log.feed_events import FeedRedaction, as_json, get_feed_decimals
 from dispatcher.log.sql import fetch_only_row, query
 from dispatcher.market import queries
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.host.responses import Recipient, finish
 from services.worker.methods.tracking import derive_link_secret
@@ -172,7 +172,7 @@ class JobDelivery(Delivery):
         self._waiting: dict[int, str] = {}
         self._retries: dict[int, Attempts] = {}
 
-    def note(self, job: job_pb.Job) -> None:
+    def note(self, job: pb.Job) -> None:
         """Queue one of the client's jobs for delivery. Call this once an event about the job is durable."""
         if job.number > self._cursor and not self.paused:
             self._waiting[job.number] = job.job_id
@@ -223,7 +223,7 @@ class JobDelivery(Delivery):
             self.note(job)
         return True
 
-    def _build_body(self, job: job_pb.Job) -> bytes:
+    def _build_body(self, job: pb.Job) -> bytes:
         runtime = self._runtime
         query_string = urlencode({"market": runtime.market_id})
         secret = derive_link_secret(runtime.market, job.job_id)

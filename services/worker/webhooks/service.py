@@ -17,7 +17,7 @@ from dispatcher.core.ids import SECRET_BYTES
 from dispatcher.log import lookups
 from dispatcher.log.sql import DATABASE_ERRORS, fetch_only_row, query
 from dispatcher.market import queries
-from gig.v1 import webhook_service_pb2 as webhook_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.runtime.failures import Failures, Loop
 from services.runtime.metrics import MarketMetrics
@@ -56,7 +56,7 @@ class WebhookService:
 
     # --- RPCs
 
-    async def set_webhook(self, call: Call[webhook_pb.SetWebhookRequest]) -> webhook_pb.SetWebhookResponse:
+    async def set_webhook(self, call: Call[pb.SetWebhookRequest]) -> pb.SetWebhookResponse:
         request = call.request
         _validate_request(request)
         row = await self._change(
@@ -71,27 +71,27 @@ class WebhookService:
             wall_us(),
             request.clear_kinds,
         )
-        return webhook_pb.SetWebhookResponse(secret=row["secret"])
+        return pb.SetWebhookResponse(secret=row["secret"])
 
-    async def list_webhooks(self, call: Call[webhook_pb.ListWebhooksRequest]) -> webhook_pb.ListWebhooksResponse:
+    async def list_webhooks(self, call: Call[pb.ListWebhooksRequest]) -> pb.ListWebhooksResponse:
         pool = await self._runtime.wait_for_projections()
         webhooks = await lookups.list_webhooks(pool, self._runtime.market_id, call.request.client_id)
         for webhook in webhooks:
             webhook.signed_out = webhook.failure == SIGNED_OUT
-        return webhook_pb.ListWebhooksResponse(webhooks=webhooks)
+        return pb.ListWebhooksResponse(webhooks=webhooks)
 
-    async def test_webhook(self, call: Call[webhook_pb.TestWebhookRequest]) -> webhook_pb.TestWebhookResponse:
+    async def test_webhook(self, call: Call[pb.TestWebhookRequest]) -> pb.TestWebhookResponse:
         row = await self._fetch_row("webhook", call.request.client_id, call.request.name)
         async with Sender(allow_private=self.options.allow_private, limit_s=TEST_LIMIT_S) as sender:
             response = await sender.send(row["url"], row["secret"], *build_test_event())
-        return webhook_pb.TestWebhookResponse(failure=response.failure)
+        return pb.TestWebhookResponse(failure=response.failure)
 
-    async def delete_webhook(self, call: Call[webhook_pb.DeleteWebhookRequest]) -> webhook_pb.DeleteWebhookResponse:
+    async def delete_webhook(self, call: Call[pb.DeleteWebhookRequest]) -> pb.DeleteWebhookResponse:
         try:
             await self._change("delete_webhook", call.request.client_id, call.request.name)
         except NotFound:
-            return webhook_pb.DeleteWebhookResponse()
-        return webhook_pb.DeleteWebhookResponse(deleted=True)
+            return pb.DeleteWebhookResponse()
+        return pb.DeleteWebhookResponse(deleted=True)
 
     async def _fetch_row(self, statement: str, client_id: str, name: str, *values: object) -> asyncpg.Record:
         """Run a SQL statement for one webhook and return its row. Raises NotFound."""
@@ -215,7 +215,7 @@ def _new_secret() -> str:
     return "whsec_" + base64.b64encode(secrets.token_bytes(SECRET_BYTES)).decode()
 
 
-def _validate_request(request: webhook_pb.SetWebhookRequest) -> None:
+def _validate_request(request: pb.SetWebhookRequest) -> None:
     """Raise InvalidField unless the request describes a valid webhook."""
     if bool(request.client_id) == bool(request.name):
         raise InvalidField("name", "set either a name or a client")

@@ -5,13 +5,12 @@ from __future__ import annotations
 import pytest
 
 from dispatcher.core.messages import parse_enum_value, value_name, value_names
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
 
 def test_a_short_name_leaves_out_the_name_of_the_enum() -> None:
-    assert value_name(job_pb.StopPurpose, job_pb.STOP_PURPOSE_PICKUP) == "pickup"
-    assert value_names(job_pb.StopPurpose) == {
+    assert value_name(pb.StopPurpose, pb.STOP_PURPOSE_PICKUP) == "pickup"
+    assert value_names(pb.StopPurpose) == {
         0: "unspecified",
         1: "pickup",
         2: "dropoff",
@@ -22,7 +21,7 @@ def test_a_short_name_leaves_out_the_name_of_the_enum() -> None:
     }
 
 
-@pytest.mark.parametrize("enum", [job_pb.JobState, policy_pb.StandingLevel, policy_pb.ExclusionCause])
+@pytest.mark.parametrize("enum", [pb.JobState, pb.StandingLevel, pb.ExclusionCause])
 def test_a_short_name_leads_back_to_its_value(enum: type[int]) -> None:
     for value, name in value_names(enum).items():
         assert parse_enum_value(enum, name) == parse_enum_value(enum, name.upper()) == value
@@ -30,4 +29,4 @@ def test_a_short_name_leads_back_to_its_value(enum: type[int]) -> None:
 
 def test_a_name_that_the_enum_lacks_is_refused() -> None:
     with pytest.raises(ValueError, match="JOB_STATE_LOST"):
-        parse_enum_value(job_pb.JobState, "lost")
+        parse_enum_value(pb.JobState, "lost")

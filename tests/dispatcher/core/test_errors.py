@@ -40,13 +40,13 @@ from dispatcher.core.errors import (
     WrongState,
     ZonesInvalid,
 )
-from gig.v1.types_pb2 import Place
+from gig.v1 import pb
 
 ROOT = Path(__file__).parents[3]
 PACKAGES = ("dispatcher", "load_tests", "office", "services")
 CLASSES = {kind.__name__: kind for kind in (DispatchError, *CONDITIONS)}
 EXAMPLES = (
-    UnclearAddress("spec.pickup.address", [Place(label="Main Street")]),
+    UnclearAddress("spec.pickup.address", [pb.Place(label="Main Street")]),
     InvalidField("page_size", "must be at least 0"),
     ZonesInvalid(["feature 0 has no name", "feature 1 has no rule"]),
     NotFound("open review", "r1"),

@@ -13,7 +13,7 @@ from dispatcher.core.exhaustive import (
     require_exhaustive,
     require_known_keys,
 )
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
 
 class Colour(Enum):
@@ -62,12 +62,12 @@ def test_error_messages_use_the_names_of_the_contract() -> None:
     with pytest.raises(IncompleteTable, match="no entry for: Colour, str;"):
         require_exhaustive({}, (str, Colour), "classes")
     with pytest.raises(IncompleteTable, match="no entry for: SOLVER_GREEDY_NEAREST, SOLVER_MIN_COST_FLOW, SOL"):
-        require_exhaustive({}, get_enum_numbers(policy_pb.Solver), "solvers")
+        require_exhaustive({}, get_enum_numbers(pb.Solver), "solvers")
 
 
 def test_an_enum_has_the_members_of_the_contract() -> None:
     both = Enum("Both", ["MIN_COST_FLOW", "GREEDY_NEAREST", "ROUTE_SEARCH"])
-    check_same_members(both, policy_pb.Solver)
+    check_same_members(both, pb.Solver)
     with pytest.raises(IncompleteTable, match="The table of members of Colour for the contract has no entry for"):
-        check_same_members(Colour, policy_pb.Solver)
-    check_same_members(Enum("One", ["MIN_COST_FLOW"]), policy_pb.Solver, without={"GREEDY_NEAREST", "ROUTE_SEARCH"})
+        check_same_members(Colour, pb.Solver)
+    check_same_members(Enum("One", ["MIN_COST_FLOW"]), pb.Solver, without={"GREEDY_NEAREST", "ROUTE_SEARCH"})

@@ -17,17 +17,7 @@ from dispatcher.ledger.accounts import CLIENT_CASH, PLATFORM_PAYS
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.log.privacy.pseudonyms import Pseudonyms
 from dispatcher.market import Market, queries
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest, ReportProgressRequest
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.operations_service_pb2 import SettleAccountRequest
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, SetBlockRequest
-from gig.v1.pay_service_pb2 import AddTipRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, call_by
 from tests.support.logs import violations
 
@@ -38,24 +28,26 @@ def worked(courier: str, client: str) -> MarketHarness:
     harness.online(courier)
     harness.online("another", (40.79, -73.95))
     harness.serve("job", courier, client_id=client)
-    given = rating_pb.RateJobRequest(job_id="job", rater=1, rater_id=client, stars=1, comment="rude", tags=["safety"])
+    given = pb.RateJobRequest(job_id="job", rater=1, rater_id=client, stars=1, comment="rude", tags=["safety"])
     given.tags.append("my_own_tag")
     harness.do(Command(given, request_key=call_by(client, "r", method="RatingService/RateJob")))
     harness.do(
-        Command(SetBlockRequest(client_id=client, courier_id=courier, blocked=True, operator_id="olu", reason="asked"))
+        Command(
+            pb.SetBlockRequest(client_id=client, courier_id=courier, blocked=True, operator_id="olu", reason="asked")
+        )
     )
     review_id = next(iter(queries.reviews(harness.market)))
-    harness.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
+    harness.do(Command(pb.ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
     harness.do(
-        Command(DecideReviewRequest(reviewer_id="ria", review_id=review_id, outcome=1, reason="heard both sides"))
+        Command(pb.DecideReviewRequest(reviewer_id="ria", review_id=review_id, outcome=1, reason="heard both sides"))
     )
-    harness.do(Command(GoOfflineRequest(courier_id=courier)))
+    harness.do(Command(pb.GoOfflineRequest(courier_id=courier)))
     return harness
 
 
-def without(harness: MarketHarness, person: str, pseudonym: str) -> list[events_pb.Event]:
+def without(harness: MarketHarness, person: str, pseudonym: str) -> list[pb.Event]:
     erased = Erased(person, pseudonym, frozenset({"job"}))
-    return [redact_record(events_pb.Event.FromString(event.SerializeToString()), erased) for event in harness.log]
+    return [redact_record(pb.Event.FromString(event.SerializeToString()), erased) for event in harness.log]
 
 
 def test_no_record_names_the_person_and_the_fold_stays_the_same() -> None:
@@ -81,12 +73,12 @@ def test_texts_that_a_client_wrote_are_removed() -> None:
 
 
 def test_the_content_of_a_job_is_removed_with_its_client_and_in_exports_without_names() -> None:
-    details = job_pb.StopDetails(contact_reference="call-7f3a", instructions="the bell is broken")
-    items = [job_pb.Item(title="Aspirin", quantity=2, reference="order-812")]
+    details = pb.StopDetails(contact_reference="call-7f3a", instructions="the bell is broken")
+    items = [pb.Item(title="Aspirin", quantity=2, reference="order-812")]
     harness = MarketHarness()
     harness.online()
-    harness.serve("job", client_id="ann", content=job_pb.JobContent(pickup=details, dropoff=details, items=items))
-    harness.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=100)))
+    harness.serve("job", client_id="ann", content=pb.JobContent(pickup=details, dropoff=details, items=items))
+    harness.do(Command(pb.AddTipRequest(client_id="ann", job_id="job", minor_units=100)))
     private = (b"call-7f3a", b"bell is broken", b"Aspirin", b"order-812")
     pseudonyms = Pseudonyms(bytes(16))
     exported = [pseudonyms.rewrite(copy_message(event)) for event in harness.log]
@@ -105,7 +97,7 @@ def test_the_reference_of_a_payment_is_in_no_export_without_names() -> None:
     harness.serve("job", client_id="ann", collect_minor_units=900)
     harness.do(
         Command(
-            SettleAccountRequest(
+            pb.SettleAccountRequest(
                 operator_id="olu",
                 reason="paid",
                 person_id="ann",
@@ -125,13 +117,13 @@ def ended_with_reasons() -> MarketHarness:
     harness = MarketHarness()
     harness.assign("failed", "bo")
     for step in ("ARRIVED", "PICKED_UP", "FAILED"):
-        progress = courier_pb.Progress(job_id="failed", step=f"PROGRESS_STEP_{step}", reason="words of the courier")
-        harness.do(Command(ReportProgressRequest(courier_id="bo", progress=progress)))
+        progress = pb.Progress(job_id="failed", step=f"PROGRESS_STEP_{step}", reason="words of the courier")
+        harness.do(Command(pb.ReportProgressRequest(courier_id="bo", progress=progress)))
     harness.place("cancelled")
     harness.round()
     harness.answer(harness.job("cancelled").offer_id, "bo")
     client = harness.job("cancelled").client_id
-    harness.do(Command(CancelJobRequest(job_id="cancelled", client_id=client, reason="words of the client")))
+    harness.do(Command(pb.CancelJobRequest(job_id="cancelled", client_id=client, reason="words of the client")))
     return harness
 
 
@@ -143,7 +135,7 @@ def test_exactly_the_reasons_that_the_erased_person_wrote_are_removed() -> None:
         (client, frozenset({"failed", "cancelled"}), {"failed": "words of the courier", "cancelled": ""}),
     ):
         erased = Erased(person, "erased-4", jobs)
-        log = [redact_record(events_pb.Event.FromString(event.SerializeToString()), erased) for event in harness.log]
+        log = [redact_record(pb.Event.FromString(event.SerializeToString()), erased) for event in harness.log]
         for records in (queries.jobs(Market.replay(log)), queries.jobs(harness.market)):
             after = {name: redact_record(copy_message(job), erased).end_reason for name, job in records.items()}
             assert after == left
@@ -174,8 +166,8 @@ def strings(descriptor: Descriptor, seen: set[str], found: set[str]) -> set[str]
 
 def test_every_text_field_of_log_and_snapshot_is_classified() -> None:
     seen: set[str] = set()
-    found = strings(events_pb.Event.DESCRIPTOR, seen, set())
-    found |= strings(snapshot_pb.MarketSnapshot.DESCRIPTOR, seen, set())
+    found = strings(pb.Event.DESCRIPTOR, seen, set())
+    found |= strings(pb.MarketSnapshot.DESCRIPTOR, seen, set())
     assert found == PERSON_ID_FIELDS | FREE_TEXT_FIELDS | IMPERSONAL_FIELDS
     assert len(found) == len(PERSON_ID_FIELDS) + len(FREE_TEXT_FIELDS) + len(IMPERSONAL_FIELDS)
 
@@ -183,7 +175,7 @@ def test_every_text_field_of_log_and_snapshot_is_classified() -> None:
 @pytest.mark.parametrize("name", sorted(reasons.TEXT_FIELDS))
 def test_pseudonymisation_leaves_no_more_of_a_reason_than_of_its_sentence(name: str) -> None:
     kind = GetMessageClass(descriptor_pool.Default().FindMessageTypeByName(f"gig.v1.{name}"))
-    why = reasons.build_reason(types_pb.REASON_CODE_SAFETY_TAG, reasons.Value(name="harassment"))
+    why = reasons.build_reason(pb.REASON_CODE_SAFETY_TAG, reasons.Value(name="harassment"))
     coded = kind(why=[why] if kind.DESCRIPTOR.fields_by_name["why"].is_repeated else why)
     pseudonyms = Pseudonyms(bytes(16))
     worded = copy_with_sentences(coded)

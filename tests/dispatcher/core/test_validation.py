@@ -27,16 +27,14 @@ from dispatcher.core.validation.structure import (
     get_item_rules,
 )
 from geo.zones.documents import BYTE_ORDER_MARK, find_text_violation
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pb
 from services.calls.contract import METHODS
 from services.edge.admit import read_binary, validate_to_status
 
 TIME = Timestamp.DESCRIPTOR
 SPAN = Duration.DESCRIPTOR
 REQUESTS = sorted({method.input_type for method in METHODS.values()}, key=lambda d: d.name)
-POLICY = oversight_pb.SetPolicyRequest.DESCRIPTOR.fields_by_name["policy"].message_type
+POLICY = pb.SetPolicyRequest.DESCRIPTOR.fields_by_name["policy"].message_type
 
 Path = tuple[FieldDescriptor, ...]
 
@@ -197,7 +195,7 @@ def test_a_text_with_control_characters_is_refused_with_its_field(size) -> None:
 
 
 def test_the_text_of_a_file_may_begin_with_one_byte_order_mark() -> None:
-    request = oversight_pb.SetZonesRequest(request_id="z", operator_id="op", geojson=f"{BYTE_ORDER_MARK}{{}}")
+    request = pb.SetZonesRequest(request_id="z", operator_id="op", geojson=f"{BYTE_ORDER_MARK}{{}}")
     assert find_message_violations(request) == []
     request.geojson = f"{BYTE_ORDER_MARK}{request.geojson}"
     assert [path for path, _ in find_message_violations(request)] == ["geojson"]
@@ -261,7 +259,7 @@ def test_values_that_cannot_be_checked_are_refused_with_their_field(monkeypatch)
         return collect(message)
 
     monkeypatch.setattr(rules.protovalidate, "collect_violations", broken)
-    message = job_service_pb.PlaceJobRequest()
+    message = pb.PlaceJobRequest()
     message.spec.dropoff_before.seconds = 1_700_000_000
     assert dict(find_message_violations(message)) == {"spec.dropoff_before": rules.UNCHECKED}
     status = validate_to_status(message)
@@ -272,12 +270,12 @@ def test_values_that_cannot_be_checked_are_refused_with_their_field(monkeypatch)
         raise RuntimeError
 
     monkeypatch.setattr(rules.protovalidate, "collect_violations", always)
-    assert find_message_violations(oversight_pb.GetMarketRequest()) == [("", rules.UNCHECKED)]
+    assert find_message_violations(pb.GetMarketRequest()) == [("", rules.UNCHECKED)]
 
 
 def test_a_rule_that_cannot_be_evaluated_is_a_fault_of_its_field() -> None:
     """The validator raises for this policy, because its rule compares two invalid durations."""
-    message = oversight_pb.SetPolicyRequest()
+    message = pb.SetPolicyRequest()
     message.policy.privacy.expire_after.seconds = 2**62
     message.policy.privacy.coarsen_after.seconds = -(2**63)
     with pytest.raises(protovalidate.EvaluationError):
@@ -350,7 +348,7 @@ def test_lone_surrogates_are_not_clean(place) -> None:
 
 
 def test_error_messages_name_the_full_path() -> None:
-    message = job_service_pb.PlaceJobRequest(request_id="r", client_id="ann")
+    message = pb.PlaceJobRequest(request_id="r", client_id="ann")
     message.spec.kind = 9
     message.spec.pickup.position.latitude = 91
     message.spec.pickup.label = "x" * 201
@@ -368,7 +366,7 @@ def test_error_messages_name_the_full_path() -> None:
         "spec.dropoff": "is required",
         "spec.dropoff_before": "must be in the years 1 to 9999, with nanos from 0 to 999,999,999",
     }
-    assert dict(find_message_violations(job_service_pb.PlaceJobRequest(client_id="a b"))) == {
+    assert dict(find_message_violations(pb.PlaceJobRequest(client_id="a b"))) == {
         "request_id": "is required",
         "client_id": "must be 1 to 128 letters, digits or ._:@-",
         "": "exactly one of these fields is required: quote_id, spec",
@@ -377,17 +375,17 @@ def test_error_messages_name_the_full_path() -> None:
 
 def test_unknown_fields_are_dropped() -> None:
     """They have no bounds, and would stay on the log."""
-    known = job_service_pb.GetJobRequest(job_id="job-1")
+    known = pb.GetJobRequest(job_id="job-1")
     data = known.SerializeToString() + b"\xfa\x3f\x05extra"
-    assert job_service_pb.GetJobRequest.FromString(data) != known
-    assert read_binary(job_service_pb.GetJobRequest, data) == known
+    assert pb.GetJobRequest.FromString(data) != known
+    assert read_binary(pb.GetJobRequest, data) == known
 
 
 def test_columns_of_positions_are_left_to_their_reader() -> None:
-    batch = courier_pb.LocationBatch(latitudes=[1.0, float("nan")], longitudes=[1.0, 500.0])
-    assert find_message_violations(courier_pb.ConnectRequest(number=1, locations=batch)) == []
+    batch = pb.LocationBatch(latitudes=[1.0, float("nan")], longitudes=[1.0, 500.0])
+    assert find_message_violations(pb.ConnectRequest(number=1, locations=batch)) == []
     batch.latitudes.extend([1.0] * 999)
-    message = courier_pb.ConnectRequest(number=1, locations=batch)
+    message = pb.ConnectRequest(number=1, locations=batch)
     assert dict(find_message_violations(message)) == {"locations.latitudes": "must have at most 1000 items, not 1001"}
     assert len(message.locations.latitudes) == 1001
 

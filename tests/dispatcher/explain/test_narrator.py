@@ -18,10 +18,7 @@ from dispatcher.explain.timeline.entries import SENTENCES, build_timeline_entry
 from dispatcher.explain.wording import CATALOGUE
 from dispatcher.languages import ENGLISH, Language
 from dispatcher.market.rounds.plan_checks import PlanViolation
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1 import pb
 from matching.filters.checks import Constraint
 from matching.filters.registry import FILTERS
 from tests.support.kit import MarketHarness
@@ -59,21 +56,21 @@ def _value(field: FieldDescriptor, draw: random.Random) -> Any:
     return texts.get(field.type, draw.randint(1, 3))
 
 
-def events_of(kind: str, count: int = 20) -> Iterator[events_pb.Event]:
+def events_of(kind: str, count: int = 20) -> Iterator[pb.Event]:
     draw = random.Random(kind)
     for _ in range(count):
-        event = events_pb.Event(**{kind: {}})
+        event = pb.Event(**{kind: {}})
         fill(getattr(event, kind), draw)
-        for job in find_messages(event, job_pb.Job):
+        for job in find_messages(event, pb.Job):
             job.stops.add(stop_id=1)  # no job is without stops
         if kind == "stop_changed":
             body = event.stop_changed
             body.stop_id = body.stop_id if body.follow_up else draw.randint(0, 1)
-            body.by = draw.choice(job_pb.Actor.values()[1:])
+            body.by = draw.choice(pb.Actor.values()[1:])
         yield event
 
 
-def said(harness: MarketHarness, event: events_pb.Event, language: Language) -> list[str]:
+def said(harness: MarketHarness, event: pb.Event, language: Language) -> list[str]:
     words = Narrator(harness.market, language)
     return [build_timeline_entry(event, words).sentence, *describe_effects([event], words)]
 
@@ -94,7 +91,7 @@ def test_every_constraint_that_an_operator_can_accept_is_translated() -> None:
     values += [one for value in values if type(value) is tuple for one in value]
     reasons = [PlanViolation(one.name, "j:1", 12.0).why_with_job for one in values if isinstance(one, Constraint)]
     assert len(reasons) > 10
-    translated = Narrator(MarketHarness().market, GERMAN).describe_violations(transparency_pb.Intervention(why=reasons))
+    translated = Narrator(MarketHarness().market, GERMAN).describe_violations(pb.Intervention(why=reasons))
     assert not ENGLISH_WORDS.search(translated), translated
     assert translated.count("j:1: ") == len(reasons)
 
@@ -102,8 +99,8 @@ def test_every_constraint_that_an_operator_can_accept_is_translated() -> None:
 def test_a_sentence_shows_the_number_of_the_job_and_the_display_name_and_its_entry_keeps_the_ids() -> None:
     harness = MarketHarness()
     harness.assign()
-    harness.do(Command(SetProfileRequest(person_id="bo", display_name="Bo {Lind}")))
-    event = events_pb.Event(courier_arrived={"courier_id": "bo", "job_id": "job"})
+    harness.do(Command(pb.SetProfileRequest(person_id="bo", display_name="Bo {Lind}")))
+    event = pb.Event(courier_arrived={"courier_id": "bo", "job_id": "job"})
     assert said(harness, event, ENGLISH)[1] == "Courier Bo {Lind} will be marked as arrived at the pickup for job #1."
     assert (
         said(harness, event, GERMAN)[1] == "Die Ankunft von Kurier Bo {Lind} am Abholort wird für Auftrag #1 erfasst."
@@ -115,16 +112,16 @@ def test_a_sentence_shows_the_number_of_the_job_and_the_display_name_and_its_ent
 
 def test_an_entry_lists_only_its_own_people() -> None:
     words = Narrator(MarketHarness().market)
-    events = (events_pb.Event(courier_arrived={"courier_id": name}) for name in ("bo", "cy"))
+    events = (pb.Event(courier_arrived={"courier_id": name}) for name in ("bo", "cy"))
     assert [build_timeline_entry(event, words).subject_ids for event in events] == [["bo"], ["cy"]]
 
 
 def test_a_job_outside_the_memory_has_its_number_if_the_caller_has_read_it_and_else_its_id() -> None:
-    words = Narrator(MarketHarness().market, past_job=job_pb.Job(job_id="old", number=42))
+    words = Narrator(MarketHarness().market, past_job=pb.Job(job_id="old", number=42))
     assert words.name_jobs(["old", "other"]) == "#42, other"
 
 
 def test_an_operator_is_named_by_id_because_people_choose_their_display_names() -> None:
     harness = MarketHarness()
-    harness.do(Command(SetProfileRequest(person_id="olu", display_name="eve")))
+    harness.do(Command(pb.SetProfileRequest(person_id="olu", display_name="eve")))
     assert Narrator(harness.market).name_person("olu", "operator") == "operator olu"

@@ -8,11 +8,7 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.market import PositionDelta, queries
 from dispatcher.market.state.quarantine import QuarantinedItems
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest, SetDestinationRequest
-from gig.v1.oversight_service_pb2 import SetBlockRequest
+from gig.v1 import pb
 from matching.solve.round import solve
 from tests.support.kit import HERE, MarketHarness
 from tests.support.market.offers import why
@@ -64,13 +60,13 @@ def too_far(harness: MarketHarness) -> None:
 
 
 def wrong_vehicle(harness: MarketHarness) -> None:
-    harness.online("bo", NEAR, vehicle_type=types_pb.VEHICLE_TYPE_BICYCLE)
-    harness.place(vehicle_types=[types_pb.VEHICLE_TYPE_CAR])
+    harness.online("bo", NEAR, vehicle_type=pb.VEHICLE_TYPE_BICYCLE)
+    harness.place(vehicle_types=[pb.VEHICLE_TYPE_CAR])
     harness.round()
 
 
 def no_room(harness: MarketHarness) -> None:
-    harness.online("bo", NEAR, vehicle_type=types_pb.VEHICLE_TYPE_BICYCLE)
+    harness.online("bo", NEAR, vehicle_type=pb.VEHICLE_TYPE_BICYCLE)
     harness.place()
     harness.round()
 
@@ -84,7 +80,9 @@ def no_skill(harness: MarketHarness) -> None:
 def kept_apart(harness: MarketHarness) -> None:
     harness.online("bo", NEAR)
     harness.do(
-        Command(SetBlockRequest(client_id="ann", courier_id="bo", blocked=True, operator_id="olu", reason="asked for"))
+        Command(
+            pb.SetBlockRequest(client_id="ann", courier_id="bo", blocked=True, operator_id="olu", reason="asked for")
+        )
     )
     harness.place()
     harness.round()
@@ -92,8 +90,8 @@ def kept_apart(harness: MarketHarness) -> None:
 
 def homeward(harness: MarketHarness) -> None:
     harness.online("bo", NEAR)
-    home = types_pb.Position(latitude=40.70, longitude=-74.01)
-    harness.do(Command(SetDestinationRequest(courier_id="bo", destination=home)))
+    home = pb.Position(latitude=40.70, longitude=-74.01)
+    harness.do(Command(pb.SetDestinationRequest(courier_id="bo", destination=home)))
     harness.place()
     harness.round()
 
@@ -123,7 +121,7 @@ def test_the_filter_that_removed_the_courier_is_named(happens, expected) -> None
     harness = MarketHarness()
     happens(harness)
     explained = why(harness, "bo").rounds[-1]
-    assert offer_pb.EligibilityFilter.Name(explained.gate) == f"ELIGIBILITY_FILTER_{expected}"
+    assert pb.EligibilityFilter.Name(explained.gate) == f"ELIGIBILITY_FILTER_{expected}"
     assert explained.sentence.startswith("You weren't considered because ")
 
 
@@ -140,12 +138,12 @@ def test_a_courier_who_was_not_available_learns_why() -> None:
     off = MarketHarness()
     off.online("near", NEAR)
     off.online("bo", HERE)
-    off.do(Command(GoOfflineRequest(courier_id="bo")))
+    off.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     off.place()
     off.round()
     assert "you were offline" in why(off, "bo").sentence
     assert "you were offline" in why(off, "never seen").sentence
-    assert queries.courier(off.market, "bo").state == courier_pb.COURIER_STATE_OFFLINE
+    assert queries.courier(off.market, "bo").state == pb.COURIER_STATE_OFFLINE
 
 
 def test_a_round_with_a_wider_search_is_recomputed_exactly() -> None:

@@ -19,7 +19,7 @@ from dispatcher.explain.notice import (
     find_changed_sentences,
 )
 from dispatcher.explain.wording import CATALOGUE
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from tests.support.floors import shift_floor_toml
 
 PLAIN = policy.load("plain")
@@ -102,7 +102,7 @@ def test_a_change_names_what_ends_and_what_begins_and_nothing_else(change: str, 
     st.integers(1, 10**6),
 )
 def test_couriers_read_of_every_change_of_a_rate(rate: str, more: int) -> None:
-    after = policy_pb.Policy()
+    after = pb.Policy()
     after.CopyFrom(PLAIN)
     setattr(after.pays[1], rate, getattr(after.pays[1], rate) + more)
     ending, new = find_changed_sentences(PLAIN, after)

@@ -13,13 +13,12 @@ from dispatcher.explain.index import find_decisions
 from dispatcher.explain.notice import build_short_notice
 from dispatcher.explain.wording import CATALOGUE
 from dispatcher.market import PositionDelta, queries
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.terms import COST_TERMS
 from tests.support.kit import MarketHarness, north
 
 SERVABLE = [name for name in policy.preset_names() if not policy.load(name).travel.HasField("planar")]
-MEAL = {"kind": types_pb.JOB_KIND_DELIVERY, "goods": types_pb.GOODS_MEAL}
+MEAL = {"kind": pb.JOB_KIND_DELIVERY, "goods": pb.GOODS_MEAL}
 NUMBER = r"(-?\d+(?:\.\d+)?)"
 
 
@@ -35,7 +34,7 @@ def stated(text: str, pattern: str) -> float:
     return float(found[1]) if found else 0.0
 
 
-def next_offer(harness: MarketHarness) -> events_pb.Event:
+def next_offer(harness: MarketHarness) -> pb.Event:
     for _ in range(20):
         if made := [event for event in harness.round() if event.HasField("offer_made")]:
             return made[0]

@@ -14,13 +14,12 @@ from dispatcher.explain.privacy import (
     redact_job_for_courier,
 )
 from dispatcher.market import queries
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, spec
 
-CONTENT = job_pb.JobContent(
-    dropoff=job_pb.StopDetails(contact_reference="call-1", instructions="third floor"),
-    items=[job_pb.Item(title="Aspirin", reference="812")],
+CONTENT = pb.JobContent(
+    dropoff=pb.StopDetails(contact_reference="call-1", instructions="third floor"),
+    items=[pb.Item(title="Aspirin", reference="812")],
 )
 
 
@@ -57,7 +56,7 @@ def test_an_offer_shows_the_shop_of_a_delivery_but_not_the_address_of_a_rider(ki
     at = (40.75012, -73.98012)
     wanted = spec(kind=kind, pickup=at)
     wanted.pickup.label = "12 Elm Street"
-    harness.do(Command(PlaceJobRequest(client_id="ann", spec=wanted), item_id="job"))
+    harness.do(Command(pb.PlaceJobRequest(client_id="ann", spec=wanted), item_id="job"))
     harness.round()
     (offer,) = queries.offers(harness.market).values()
     (job,) = copy_offer_for_courier(offer).jobs
@@ -72,9 +71,9 @@ def shown(harness: MarketHarness, courier_id: str) -> bool:
     return has_content(job)
 
 
-def has_content(job: job_pb.Job) -> bool:
-    found = job_pb.JobContent(items=job.items, dropoff=job.stops[-1].details)
-    assert found in (CONTENT, job_pb.JobContent(dropoff={}))
+def has_content(job: pb.Job) -> bool:
+    found = pb.JobContent(items=job.items, dropoff=job.stops[-1].details)
+    assert found in (CONTENT, pb.JobContent(dropoff={}))
     return found == CONTENT
 
 

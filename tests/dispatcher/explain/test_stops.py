@@ -14,8 +14,7 @@ from dispatcher.log.ack_log import AckCheck
 from dispatcher.log.privacy.old_positions import rewrite_places, round_to_decimals
 from dispatcher.market import Market
 from dispatcher.market.job_model.stops import DROPOFF_ID
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.transparency_service_pb2 import INTERVENTION_KIND_CHANGE_STOP
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, north, place_at
 from tests.support.logs import violations
 from tests.support.market.changes import move_stop
@@ -64,7 +63,7 @@ def test_a_vendor_sees_the_pickup_and_the_progress_of_the_return_and_no_other_st
         stop.code = str(stop.stop_id)
     pickup, back = copy_job_for_vendor(job).stops
     assert (pickup.place, pickup.details.contact_name, pickup.code) == (job.stops[0].place, "Shop", "100")
-    assert back == job_pb.JobStop(purpose=job_pb.STOP_PURPOSE_RETURN, state=job_pb.STOP_STATE_OPEN)
+    assert back == pb.JobStop(purpose=pb.STOP_PURPOSE_RETURN, state=pb.STOP_STATE_OPEN)
 
 
 def test_a_courier_sees_neither_address_nor_contact_of_a_removed_stop() -> None:
@@ -72,7 +71,7 @@ def test_a_courier_sees_neither_address_nor_contact_of_a_removed_stop() -> None:
     redact_job_for_courier(record := copy_message(job), "bo", is_held=False)
     assert not any(text in record.SerializeToString() for text in PRIVATE)
     redact_job_for_courier(job, "bo", is_held=True)
-    removed = [stop for stop in job.stops if stop.state == job_pb.STOP_STATE_REMOVED]
+    removed = [stop for stop in job.stops if stop.state == pb.STOP_STATE_REMOVED]
     assert {(stop.place.label, stop.HasField("details")) for stop in removed} == {("", False)}
 
 
@@ -108,7 +107,7 @@ def test_an_edit_and_a_correction_of_an_earlier_version_are_applied_and_explaine
     words = Narrator(harness.market)
     assert build_timeline_entry(quoted, words).sentence.startswith("An operator got a quote")
     assert "edited the job" in build_timeline_entry(acted, words).sentence
-    acted.operator_acted.intervention.kind = INTERVENTION_KIND_CHANGE_STOP
+    acted.operator_acted.intervention.kind = pb.INTERVENTION_KIND_CHANGE_STOP
     changed.stop_changed.stop_id = DROPOFF_ID
     assert "corrected a stop" in build_timeline_entry(acted, words).sentence
     assert build_timeline_entry(changed, words).sentence == "The drop-off changed."

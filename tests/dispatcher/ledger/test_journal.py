@@ -8,17 +8,15 @@ from hypothesis import strategies as st
 from dispatcher.ledger import journal
 from dispatcher.pricing import floors
 from dispatcher.pricing.tariffs import div_round_half_up, fill_price, to_rates
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 AMOUNT = st.integers(0, 100_000)
 
 
 @given(AMOUNT, AMOUNT, AMOUNT, AMOUNT, st.integers(0, 10**7), st.integers(0, 10**6))
 def test_the_lines_of_a_price_sum_to_its_total(base, per_km, per_minute, minimum, metres, seconds) -> None:
-    tariff = policy_pb.Tariff(base=base, per_km=per_km, per_minute=per_minute, minimum=minimum)
-    made = types_pb.Price()
+    tariff = pb.Tariff(base=base, per_km=per_km, per_minute=per_minute, minimum=minimum)
+    made = pb.Price()
     fill_price(made, to_rates(tariff, "USD"), metres, seconds)
     assert sum(line.minor_units for line in made.lines) == made.total.minor_units >= minimum
     exact = base + per_km * metres / 1000 + per_minute * seconds / 60
@@ -27,11 +25,11 @@ def test_the_lines_of_a_price_sum_to_its_total(base, per_km, per_minute, minimum
 
 @given(AMOUNT, AMOUNT, st.integers(0, 10_000))
 def test_a_completed_job_balances_to_zero_for_any_tax(fare, pay, basis_points) -> None:
-    job = job_pb.Job(client_id="ann")
+    job = pb.Job(client_id="ann")
     job.fare.total.minor_units = fare
     job.pay.total.minor_units = pay
-    job.pay.lines.add(kind=types_pb.PRICE_LINE_KIND_BASE, minor_units=pay)
-    postings = types_pb.Postings()
+    job.pay.lines.add(kind=pb.PRICE_LINE_KIND_BASE, minor_units=pay)
+    postings = pb.Postings()
     journal.fill_completion(postings, job, "bo", basis_points)
     assert journal.compute_imbalance(postings) == 0
     assert journal.sum_earnings(postings, "bo") == pay
@@ -49,7 +47,7 @@ def test_a_pay_floor_gives_the_larger_of_earned_and_guaranteed_pay(per_hour, onl
 @given(AMOUNT, st.integers(0, 10_000), AMOUNT, st.lists(AMOUNT, min_size=1, max_size=6))
 def test_refunds_reverse_the_tax_in_proportion_to_the_cent(fare, basis_points, tip, amounts) -> None:
     tax = journal.compute_included_tax(fare, basis_points)
-    job = job_pb.Job(client_id="ann")
+    job = pb.Job(client_id="ann")
     job.money.fare_minor_units = fare
     job.money.tax_minor_units = tax
     job.money.tip_minor_units = tip
@@ -66,7 +64,7 @@ def test_refunds_reverse_the_tax_in_proportion_to_the_cent(fare, basis_points, t
 
 
 def test_late_work_pays_the_rest_and_taxes_an_earlier_fee_as_part_of_the_fare() -> None:
-    job = job_pb.Job(client_id="ann", money={"fare_minor_units": 300})
+    job = pb.Job(client_id="ann", money={"fare_minor_units": 300})
 
     postings = journal.build_late_work_postings(job, "bo", earned=700, paid=200, fare=900, tax_basis_points=2000)
 

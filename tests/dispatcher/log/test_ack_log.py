@@ -7,7 +7,7 @@ import pytest
 from dispatcher.core.commands import Command
 from dispatcher.core.redaction import Erased, redact_record
 from dispatcher.log.ack_log import AckCheck
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, call_by, spec
 from tests.support.market.scheduling import reserved, scheduling
 
@@ -39,11 +39,13 @@ def test_an_acknowledged_job_is_found_after_the_erasure_of_its_client() -> None:
     harness = MarketHarness()
     request = call_by("ann", "1")
     acks = [{"kind": "placed", "client_id": "ann", "request_id": "1", "job_id": name} for name in ("old", "new")]
-    (placed,) = harness.do(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="old", request_key=request))
+    (placed,) = harness.do(
+        Command(pb.PlaceJobRequest(client_id="ann", spec=spec()), item_id="old", request_key=request)
+    )
     redact_record(placed, Erased("ann", "erased-1", frozenset({"old"})))
     again = MarketHarness.after(harness.log)
     assert again.do(
-        Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="new", request_key=request._replace(digest=2))
+        Command(pb.PlaceJobRequest(client_id="ann", spec=spec()), item_id="new", request_key=request._replace(digest=2))
     )
     for log, missing in ((again.log, 0), (harness.log[:-1], 2)):
         check = AckCheck(acks)

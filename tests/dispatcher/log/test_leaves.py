@@ -18,8 +18,7 @@ from dispatcher.core.redaction.people import PERSON_ID_FIELDS
 from dispatcher.log.files import read_log
 from dispatcher.log.privacy import old_positions
 from dispatcher.log.tree.leaves import LogTree
-from gig.v1.events_pb2 import Event
-from gig.v1.job_pb2 import ACTOR_COURIER
+from gig.v1 import pb
 from office.reports.files import render_file
 from office.reports.request import ReportKind
 from tests.office.reports.markets import busy_log, report
@@ -28,11 +27,11 @@ from tests.support.logs import busy_events
 from tests.support.versions import V0_3_0
 
 PEOPLE = ("ann", "bo", "opening")
-PATHS = list(paths_of(Event.DESCRIPTOR))
+PATHS = list(paths_of(pb.Event.DESCRIPTOR))
 RECORDED = V0_3_0 / "accounts.log.gz"
 
 
-def root(events: Iterable[Event]) -> bytes:
+def root(events: Iterable[pb.Event]) -> bytes:
     tree = LogTree()
     for event in events:
         tree.add(event)
@@ -43,7 +42,7 @@ def is_sealed(path: FieldPath) -> bool:
     return UNSEALED.isdisjoint(path.fields)
 
 
-def fill(event: Event, path: FieldPath, *choices: int) -> Event:
+def fill(event: pb.Event, path: FieldPath, *choices: int) -> pb.Event:
     """Set a field to one of three values, or a list to several."""
     field = path.last
     values = {field.TYPE_STRING: PEOPLE, field.TYPE_BYTES: (b"a", b"b", b"c"), field.TYPE_BOOL: (True, False, True)}
@@ -60,14 +59,14 @@ def test_a_recorded_log_keeps_its_root() -> None:
 @pytest.mark.parametrize("part", ["sequence", "time", *sorted(BODIES)])
 @pytest.mark.sampled
 def test_a_change_of_any_sealed_field_changes_the_root(part: str) -> None:
-    first = Event(pair_blocked={"client_id": "ann", "courier_id": "bo"})
+    first = pb.Event(pair_blocked={"client_id": "ann", "courier_id": "bo"})
     for path in PATHS:
         if path.fields[0].name == part and is_sealed(path):
-            assert root([first, fill(Event(), path, 0)]) != root([first, fill(Event(), path, 1)]), path.name
+            assert root([first, fill(pb.Event(), path, 0)]) != root([first, fill(pb.Event(), path, 1)]), path.name
 
 
-def after_retention(path: FieldPath) -> Event:
-    event = fill(Event(), path, 0)
+def after_retention(path: FieldPath) -> pb.Event:
+    event = fill(pb.Event(), path, 0)
     old_positions.rewrite_places(event, old_positions.remove_coordinates)
     return event
 
@@ -77,7 +76,7 @@ def test_retention_removes_labels_items_details_and_proofs_wherever_an_event_hol
     for path in PATHS:
         holders = {field.containing_type.name for field in path.fields}
         if "Profile" not in holders and (holders & contents or path.last.full_name == "gig.v1.Place.label"):
-            assert after_retention(path) != fill(Event(), path, 0), path.name
+            assert after_retention(path) != fill(pb.Event(), path, 0), path.name
 
 
 def test_erasure_or_retention_removes_each_field_that_leaves_omit_wherever_an_event_holds_it() -> None:
@@ -88,14 +87,16 @@ def test_erasure_or_retention_removes_each_field_that_leaves_omit_wherever_an_ev
         if is_sealed(path) or "request" in names or "_e7" in path.last.name:
             continue
 
-        event = fill(Event(), path, 1)
+        event = fill(pb.Event(), path, 1)
         written_by_ann(event)
         fill(event, path, 0)
         before = copy_message(event)
         clear_people(before)
         redact_record(event, erased)
         clear_people(event)
-        assert event != before or after_retention(path) != fill(Event(), path, 0) or "subject_ids" in names, path.name
+        assert event != before or after_retention(path) != fill(pb.Event(), path, 0) or "subject_ids" in names, (
+            path.name
+        )
 
 
 def written_by_ann(record: Any) -> None:
@@ -104,7 +105,7 @@ def written_by_ann(record: Any) -> None:
         if field.name in {*PERSON_ID_FIELDS, "job_id"} and not field.is_repeated:
             setattr(record, field.name, "ann")
         elif field.name in ("by", "ended_by"):
-            setattr(record, field.name, ACTOR_COURIER)
+            setattr(record, field.name, pb.ACTOR_COURIER)
     for part in iter_submessages(record):
         written_by_ann(part)
 
@@ -133,12 +134,12 @@ def test_erasure_and_retention_keep_the_root_whatever_an_event_holds(body: str, 
     paths = [path for path in PATHS if path.fields[0].name in (body, "request", "road_legs")]
     for seed in range(size(2, 20)):
         rng = random.Random(seed)
-        event = Event(sequence=9)
+        event = pb.Event(sequence=9)
         for path in paths:
             if not seed or path.last.name in PERSON_ID_FIELDS or rng.random() < 0.5:
                 fill(event, path, *rng.sample(range(3), 3))
         getattr(event, body).SetInParent()
-        events = [Event(sequence=2, policy_set={"operator_id": "opening"}), event, copy_message(event)]
+        events = [pb.Event(sequence=2, policy_set={"operator_id": "opening"}), event, copy_message(event)]
         before = root(events)
         for number, person_id in enumerate(rng.sample(PEOPLE, 3)):
             erased = Erased(person_id, f"erased-{number}", frozenset(PEOPLE))
@@ -188,7 +189,9 @@ def forge_unsealed(record: Any, rng: random.Random) -> None:
 def test_nothing_that_leaves_omit_changes_a_document(kind: ReportKind, size) -> None:
     events = [*map(copy_message, busy_log(size))]
     rng = random.Random(1)
-    events.append(Event(sequence=len(events) + 1, time=events[-1].time, profile_set={"profile": {"person_id": "bo"}}))
+    events.append(
+        pb.Event(sequence=len(events) + 1, time=events[-1].time, profile_set={"profile": {"person_id": "bo"}})
+    )
     before = render_file(report(events, kind), "json", "en")
     for event in events:
         forge_unsealed(event, rng)

@@ -13,8 +13,7 @@ from hypothesis import strategies as st
 from dispatcher.ledger.accounts import CASH_FARE
 from dispatcher.ledger.journal import COURIER
 from dispatcher.log.files import BLOCK_BYTES, LogFileError, read_log, write_log
-from gig.v1 import events_pb2 as events_pb
-from gig.v1.job_pb2 import Job
+from gig.v1 import pb
 from tests.support.raw_calls import padded
 
 
@@ -31,7 +30,7 @@ def test_a_compressed_log_does_not_depend_on_when_it_was_written(tmp_path: Path)
     written = set()
     for now_s in (1_000.0, 2_000.0):
         with patch("time.time", return_value=now_s):
-            write_log(file, [events_pb.Event(sequence=1)])
+            write_log(file, [pb.Event(sequence=1)])
         written.add(file.read_bytes())
     assert len(written) == 1
 
@@ -42,7 +41,7 @@ def test_a_compressed_log_with_a_flipped_bit_yields_no_event(
 ) -> None:
     folder = tmp_path_factory.mktemp("flipped")
     placed = {"job": {"job_id": "x" * 1000}}
-    write_log(folder / "day.log", (events_pb.Event(sequence=number, job_placed=placed) for number in range(1, 3000)))
+    write_log(folder / "day.log", (pb.Event(sequence=number, job_placed=placed) for number in range(1, 3000)))
     content = bytearray((folder / "day.log").read_bytes())
     checksum_and_size = gzip.compress(content, 1)[-8:]
     content[place] ^= 1 << bit
@@ -55,7 +54,7 @@ def test_a_compressed_log_with_a_flipped_bit_yields_no_event(
 @pytest.mark.parametrize(
     "body",
     [
-        {"job_placed": {"job": Job.FromString(b"\x22\x00")}},  # field 4 was the order
+        {"job_placed": {"job": pb.Job.FromString(b"\x22\x00")}},  # field 4 was the order
         {"policy_set": {"policy": {"floor": {"per_online_hour": 900}}}},
         {"job_completed": {"postings": {"transfers": [{"account": COURIER, "line": CASH_FARE}]}}},
         {"operator_acted": {"intervention": {"person_id": "bo"}, "postings": {"transfers": [{"account": COURIER}]}}},
@@ -63,12 +62,12 @@ def test_a_compressed_log_with_a_flipped_bit_yields_no_event(
     ids=["job without stops", "floor", "cash without its account", "settlement without an account"],
 )
 def test_a_file_from_before_version_0_3_0_is_refused(tmp_path: Path, body) -> None:
-    write_log(tmp_path / "main.log", [events_pb.Event(sequence=1, **body)])
+    write_log(tmp_path / "main.log", [pb.Event(sequence=1, **body)])
     with pytest.raises(LogFileError, match=r"before 0\.3\.0: export it"):
         list(read_log(tmp_path / "main.log"))
 
 
 def test_the_fields_of_a_newer_version_are_dropped(tmp_path: Path) -> None:
-    job = Job(job_id="job")
-    write_log(tmp_path / "main.log", [events_pb.Event(sequence=1, job_placed={"job": Job.FromString(padded(job))})])
+    job = pb.Job(job_id="job")
+    write_log(tmp_path / "main.log", [pb.Event(sequence=1, job_placed={"job": pb.Job.FromString(padded(job))})])
     assert [event.job_placed.job for event in read_log(tmp_path / "main.log")] == [job]

@@ -15,8 +15,7 @@ from dispatcher.log.privacy import erasure
 from dispatcher.log.privacy.retention import apply_retention
 from dispatcher.log.projections import Rows, write_pay
 from dispatcher.log.store import LogStore, open_pool
-from gig.v1.events_pb2 import Event
-from gig.v1.policy_pb2 import PrivacyPolicy
+from gig.v1 import pb
 from tests.support.logs import table_faults
 from tests.support.versions import V0_3_0, load_dump
 from tests.system.in_process import new_database
@@ -57,7 +56,7 @@ async def store(postgres) -> AsyncIterator[LogStore]:
         await store.acquire()
         last = await store.event(store.last_sequence)
         opinion = {"review_id": "review", "opinion": {"reviewer_id": "rex", "time_spent": {"seconds": 60}}}
-        event = Event(sequence=last.sequence + 1, time=last.time, review_opinion_given=opinion)
+        event = pb.Event(sequence=last.sequence + 1, time=last.time, review_opinion_given=opinion)
         await store.append([event])
         rows = Rows()
         rows.add(event, "review_opinion_given", ())
@@ -151,5 +150,5 @@ async def test_no_step_of_an_erasure_and_no_retention_is_a_fault(store: LogStore
         await pool.execute("DELETE FROM erasure")
         assert await table_faults(store) == []
 
-    await apply_retention(pool, "main", PrivacyPolicy(coarsen_after={"seconds": 3600}), 2**53, {})
+    await apply_retention(pool, "main", pb.PrivacyPolicy(coarsen_after={"seconds": 3600}), 2**53, {})
     assert await table_faults(store) == []

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log import lookups
 from dispatcher.log.store import LogStore, to_sql_time
-from gig.v1.events_pb2 import Event
+from gig.v1 import pb
 
 # Each change of phase: the seconds since the last report, by how many seconds its report is late, and the phase.
 CHANGES = st.lists(st.tuples(st.integers(0, 9), st.integers(0, 20), st.integers(0, 4)), min_size=1, max_size=12)
@@ -27,7 +27,7 @@ async def test_a_period_counts_as_by_hand_also_after_late_reports(pool, changes,
 
     store = LogStore(pool, uuid4().hex)
     await store.acquire()
-    await store.append([Event(sequence=n, time=timestamp(at_s * SECOND)) for n, at_s in enumerate(reported_s, 1)])
+    await store.append([pb.Event(sequence=n, time=timestamp(at_s * SECOND)) for n, at_s in enumerate(reported_s, 1)])
     await pool.executemany(
         "INSERT INTO courier_phase VALUES ($1, 'bo', $2, $3, $4, 1)",
         [(store.market_id, n, to_sql_time(at_s * SECOND), phase) for n, (at_s, phase) in enumerate(rows, 1)],

@@ -8,21 +8,19 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, stop
 from tests.support.logs import violations
 from tests.support.market.changes import accept, answer, quote
 from tests.support.market.plans import at, holding, reserving
 
-DELIVERY = types_pb.JOB_KIND_DELIVERY
+DELIVERY = pb.JOB_KIND_DELIVERY
 LOADS = {"persons": "persons", "parcels": "parcels", "grams": "weight_grams"}
 
 
 def roomy() -> MarketHarness:
     harness = MarketHarness()
-    harness.online(capacity=types_pb.Load(persons=9, parcels=9, weight_grams=9))
+    harness.online(capacity=pb.Load(persons=9, parcels=9, weight_grams=9))
     return harness
 
 
@@ -45,7 +43,7 @@ def with_capacity(harness: MarketHarness, field: str, room: int) -> list[str]:
 @pytest.mark.parametrize(("unit", "field"), LOADS.items())
 def test_it_finds_a_plan_that_loads_too_much_at_a_stop(unit: str, field: str) -> None:
     harness = roomy()
-    two = types_pb.Load(**{field: 2})
+    two = pb.Load(**{field: 2})
     carry(harness, load=two, stops=[stop(at(300), loaded=two)])
     assert with_capacity(harness, field, 4) == []
     assert with_capacity(harness, field, 3) == [f"(offer_answered): courier bo has 4 {unit} in a vehicle for 3"]
@@ -54,7 +52,7 @@ def test_it_finds_a_plan_that_loads_too_much_at_a_stop(unit: str, field: str) ->
 def test_it_finds_a_change_that_loads_too_much() -> None:
     harness = roomy()
     carry(harness)
-    change = quote(harness, stops=[stop(at(300), loaded=types_pb.Load(parcels=2))])
+    change = quote(harness, stops=[stop(at(300), loaded=pb.Load(parcels=2))])
     accept(harness, change)
     answer(harness, change)
     assert with_capacity(harness, "parcels", 3) == []
@@ -63,7 +61,7 @@ def test_it_finds_a_change_that_loads_too_much() -> None:
 
 def test_it_counts_the_load_of_a_failed_stop() -> None:
     harness = roomy()
-    two = types_pb.Load(parcels=2)
+    two = pb.Load(parcels=2)
     carry(harness, load=two, stops=[stop(at(300), unloaded=two), stop(at(600), loaded=two)])
     harness.progress("FAILED", stop=1)
     assert with_capacity(harness, "parcels", 2) == []
@@ -76,11 +74,9 @@ def test_an_offer_that_was_accepted_after_a_pickup_overloaded_it_is_reported_and
     harness.round()
     offer_id = harness.job("b").offer_id
     picked_up, withdrawn = harness.progress("PICKED_UP", "a")
-    accepted = events_pb.Event(sequence=withdrawn.sequence, time=picked_up.time)
+    accepted = pb.Event(sequence=withdrawn.sequence, time=picked_up.time)
     accepted.offer_answered.MergeFrom(
-        events_pb.OfferAnswered(
-            offer_id=offer_id, job_ids=["b"], courier_id="bo", outcome=courier_pb.OFFER_OUTCOME_ACCEPTED
-        )
+        pb.OfferAnswered(offer_id=offer_id, job_ids=["b"], courier_id="bo", outcome=pb.OFFER_OUTCOME_ACCEPTED)
     )
     old = MarketHarness.after([*harness.log[:-1], accepted])
     verifier = LogVerifier()

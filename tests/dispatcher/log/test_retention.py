@@ -31,11 +31,7 @@ from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market, queries
 from dispatcher.market.state.positions import decode_moved_numbers, decode_moves_e7
 from dispatcher.measures import Measures
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import COURIER_STATE_OFFLINE, GoOfflineRequest, SetDestinationRequest
+from gig.v1 import pb
 from load_tests.simulation import busy_market
 from load_tests.simulation.busy_market import BusyMarket
 from services.worker.privacy.retention import Retention
@@ -49,38 +45,38 @@ _numbers = itertools.count()
 
 
 @pytest.fixture(scope="module")
-def log(size: Size) -> list[events_pb.Event]:
+def log(size: Size) -> list[pb.Event]:
     """Return the log of a market in which most couriers go offline, and some of them come back."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(busy_market, "LEAVE_SHARE", 0.8)
         return log_of(BusyMarket(couriers=12, jobs_an_hour=80.0, hours=size(1.1, 1.5)), size)
 
 
-def copies(log: list[events_pb.Event]) -> list[events_pb.Event]:
-    return [events_pb.Event.FromString(event.SerializeToString()) for event in log]
+def copies(log: list[pb.Event]) -> list[pb.Event]:
+    return [pb.Event.FromString(event.SerializeToString()) for event in log]
 
 
-def positions_of(record: Message) -> Iterator[types_pb.Position]:
+def positions_of(record: Message) -> Iterator[pb.Position]:
     """Yield all Position messages in a record, at any depth."""
-    if isinstance(record, types_pb.Position):
+    if isinstance(record, pb.Position):
         yield record
     for part in iter_submessages(record):
         yield from positions_of(part)
 
 
-def numbers_in(events: list[events_pb.Event]) -> dict[str, int]:
+def numbers_in(events: list[pb.Event]) -> dict[str, int]:
     online = [event.courier_online for event in events if event.HasField("courier_online")]
     return {body.courier_id: body.courier_number for body in online}
 
 
-def present_positions(events: list[events_pb.Event]) -> tuple[np.ndarray, np.ndarray]:
+def present_positions(events: list[pb.Event]) -> tuple[np.ndarray, np.ndarray]:
     """Return the logged positions of the couriers who are online at the end."""
     market = Market.replay(events)
-    online = [name for name, one in queries.couriers(market).items() if one.state != COURIER_STATE_OFFLINE]
+    online = [name for name, one in queries.couriers(market).items() if one.state != pb.COURIER_STATE_OFFLINE]
     return queries.logged_positions_e7(market, queries.courier_numbers(market, online))
 
 
-def ways(events: list[events_pb.Event]) -> Iterator[list[int]]:
+def ways(events: list[pb.Event]) -> Iterator[list[int]]:
     """Yield the coordinates of the couriers who move, in fixed-point degrees, after each event that moves some."""
     at = np.zeros((2, 64), np.int64)
     for event in events:
@@ -120,7 +116,7 @@ def test_rewriting_any_part_of_the_log_keeps_all_later_positions(log, share, dec
 @pytest.mark.parametrize("rounding", [round_to_decimals(2), remove_coordinates])
 def test_the_content_of_a_job_goes_with_its_exact_places(rounding) -> None:
     harness = MarketHarness()
-    harness.place(content=job_pb.JobContent(items=[job_pb.Item(title="Aspirin")]))
+    harness.place(content=pb.JobContent(items=[pb.Item(title="Aspirin")]))
     placed = harness.log[-1]
     assert b"Aspirin" in placed.SerializeToString()
     rewrite_places(placed, rounding)
@@ -129,12 +125,12 @@ def test_the_content_of_a_job_goes_with_its_exact_places(rounding) -> None:
 
 def all_leave(harness: MarketHarness) -> None:
     """Let all couriers set a destination, end their shifts and finish their jobs."""
-    home = types_pb.Position(latitude=40.7, longitude=-73.9)
+    home = pb.Position(latitude=40.7, longitude=-73.9)
     for name, courier in list(queries.couriers(harness.market).items()):
-        if courier.state != COURIER_STATE_OFFLINE:
-            harness.do(Command(SetDestinationRequest(courier_id=name, destination=home)))
+        if courier.state != pb.COURIER_STATE_OFFLINE:
+            harness.do(Command(pb.SetDestinationRequest(courier_id=name, destination=home)))
             if not courier.closing:
-                harness.do(Command(GoOfflineRequest(courier_id=name)))
+                harness.do(Command(pb.GoOfflineRequest(courier_id=name)))
             for job_id in list(courier.job_ids):
                 harness.progress("COMPLETED", job_id, name)
         assert harness.courier_state(name) == "OFFLINE"
@@ -206,19 +202,19 @@ async def stored(pool: asyncpg.Pool, log) -> LogStore:
     return LogStore(pool, market_id)
 
 
-def privacy(coarsen_s: float, expire_s: float) -> policy_pb.PrivacyPolicy:
-    return policy_pb.PrivacyPolicy(
+def privacy(coarsen_s: float, expire_s: float) -> pb.PrivacyPolicy:
+    return pb.PrivacyPolicy(
         coarsen_after=Duration(seconds=round(coarsen_s)),
         coarse_decimals=2,
         expire_after=Duration(seconds=round(expire_s)),
     )
 
 
-async def all_of(store: LogStore) -> list[events_pb.Event]:
+async def all_of(store: LogStore) -> list[pb.Event]:
     return [event async for event in store.read()]
 
 
-def exact(events: list[events_pb.Event]) -> int:
+def exact(events: list[pb.Event]) -> int:
     """Count the positions that are neither coarsened nor removed."""
     return sum(round(position.latitude * 1e7) % 10**5 != 0 for event in events for position in positions_of(event))
 
@@ -253,7 +249,7 @@ async def test_log_and_tables_are_rewritten_in_stages_and_a_restart_works(stored
 
     rows = await stored.pool.fetch("SELECT sequence, body FROM job WHERE market_id = $1", stored.market_id)
     boundary = older[-1].sequence
-    ended = [job_pb.Job.FromString(row["body"]) for row in rows if row["sequence"] <= boundary]
+    ended = [pb.Job.FromString(row["body"]) for row in rows if row["sequence"] <= boundary]
     assert ended
     for job in ended:
         assert not job.stops[0].place.label
@@ -263,7 +259,7 @@ async def test_log_and_tables_are_rewritten_in_stages_and_a_restart_works(stored
 async def test_events_are_rewritten_once_and_only_as_the_policy_says(stored, log) -> None:
     now = timestamp_us(log[-1].time)
     target = stored.pool, stored.market_id
-    assert await apply_retention(*target, policy_pb.PrivacyPolicy(), now, {}) == {}
+    assert await apply_retention(*target, pb.PrivacyPolicy(), now, {}) == {}
     assert await all_of(stored) == log
     first = await apply_retention(*target, privacy(3600, 7200), now, numbers_in(log))
     assert first[COARSE] > 0

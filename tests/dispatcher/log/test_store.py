@@ -16,8 +16,7 @@ from dispatcher.log.projections import Projections, Rows
 from dispatcher.log.sql import load_migrations
 from dispatcher.log.store import FROM_THE_END, MIGRATION_LOCK, OLDEST_SCHEMA, KnownEnd, LogStore, migrate, open_pool
 from dispatcher.market import Market, queries
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness
 
 _numbers = itertools.count()
@@ -36,7 +35,7 @@ def worked() -> MarketHarness:
     for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
         harness.progress(step)
     harness.place("second")
-    harness.do(Command(CancelJobRequest(job_id="second", client_id="ann")))
+    harness.do(Command(pb.CancelJobRequest(job_id="second", client_id="ann")))
     return harness
 
 
@@ -128,7 +127,7 @@ async def test_the_tables_contain_jobs_history_and_pay(pool, store: LogStore) ->
         await projections.write(rows_of(part, harness.log))
     jobs = await lookups.list_jobs(pool, store.market_id, "ann", FROM_THE_END, [], 10)
     assert [job.job_id for _, job in jobs] == ["second", "job"]
-    done = await lookups.list_jobs(pool, store.market_id, "ann", FROM_THE_END, [job_pb.JOB_STATE_COMPLETED], 10)
+    done = await lookups.list_jobs(pool, store.market_id, "ann", FROM_THE_END, [pb.JOB_STATE_COMPLETED], 10)
     assert [job for _, job in done] == [harness.job()]
     lines, _ = await lookups.fetch_statement(pool, store.market_id, "bo", None, None, "")
     assert [line.minor_units for line in lines] == [line.minor_units for line in harness.job().pay.lines]

@@ -26,14 +26,7 @@ from dispatcher.languages import CODES
 from dispatcher.market import Market, queries
 from dispatcher.measures.measures import Measures
 from geo.travel.models import StraightLine
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import series_pb2 as series_pb
-from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
-from gig.v1.series_pb2 import ChangeSeriesRequest, CreateSeriesRequest
+from gig.v1 import pb
 from load_tests.simulation.replay.scenario import adapt_policy
 from load_tests.traces.source import TraceMetadata
 from services.worker.methods.statements import parse_period
@@ -44,7 +37,7 @@ NEW_YORK = "America/New_York"
 KATHMANDU = "Asia/Kathmandu"
 
 
-def daily(zone: str) -> policy_pb.Policy:
+def daily(zone: str) -> pb.Policy:
     """Return a policy with pay periods of a day."""
     chosen = policy.load("prop22")
     chosen.time_zone = zone
@@ -62,7 +55,7 @@ def at_work(zone: str, day: date) -> MarketHarness:
     return harness
 
 
-def work(harness: MarketHarness, hours: int) -> list[events_pb.PeriodSettled]:
+def work(harness: MarketHarness, hours: int) -> list[pb.PeriodSettled]:
     """Let time pass from deadline to deadline, and return all settled pay periods."""
     until_us = harness.now + hours * HOUR_US
     while harness.now < until_us:
@@ -87,7 +80,7 @@ def assert_recoverable(harness: MarketHarness) -> None:
 def test_pay_periods_statements_and_measures_have_the_same_local_day(zone: str, day: date, hours: float) -> None:
     harness = at_work(zone, day)
     first, second = work(harness, 28)
-    request = pay_pb.GetStatementRequest(period={"length": pay_pb.PERIOD_LENGTH_DAY, "date": day.isoformat()})
+    request = pb.GetStatementRequest(period={"length": pb.PERIOD_LENGTH_DAY, "date": day.isoformat()})
     assert (timestamp_us(second.start_time), timestamp_us(second.end_time)) == parse_period(
         request, queries.time_zone(harness.market)
     )
@@ -110,7 +103,7 @@ def test_a_change_of_the_zone_loses_and_doubles_no_time(before: str, after: str)
     harness.assign()
     began_us = harness.now
     work(harness, 1)
-    harness.do(Command(SetPolicyRequest(operator_id="olu", policy=daily(after))))
+    harness.do(Command(pb.SetPolicyRequest(operator_id="olu", policy=daily(after))))
     assert_recoverable(harness)
     periods = work(harness, 72)
     assert all(one.end_time == following.start_time for one, following in pairwise(periods))
@@ -160,9 +153,9 @@ def test_a_policy_has_speeds_by_local_hour_and_a_trace_by_utc_hour(own_travel: b
 def test_explanations_and_histories_name_local_times(code: str) -> None:
     harness = MarketHarness(daily(NEW_YORK))
     harness.assign()
-    later = job_service_pb.Pickup(place=place_at(HERE), after=timestamp(harness.now + 300 * SECOND))
-    harness.do(Command(QuoteChangeRequest(job_id="job", client_id="ann", pickup=later)))
-    harness.do(Command(ChangeJobRequest(job_id="job", client_id="ann", change_id=harness.job().change.change_id)))
+    later = pb.Pickup(place=place_at(HERE), after=timestamp(harness.now + 300 * SECOND))
+    harness.do(Command(pb.QuoteChangeRequest(job_id="job", client_id="ann", pickup=later)))
+    harness.do(Command(pb.ChangeJobRequest(job_id="job", client_id="ann", change_id=harness.job().change.change_id)))
     in_force = queries.policy(harness.market)
     language = CATALOGUE.language(code)
     decisions = [(event, key) for event in harness.log for key in find_decisions(event)]
@@ -178,11 +171,11 @@ def test_a_series_without_a_zone_gets_that_of_the_market_and_keeps_it() -> None:
     series = {
         "client_id": "ann",
         "spec": spec(pickup_after=timestamp(harness.now + 48 * HOUR_US)),
-        "recurrence": series_pb.Recurrence(rule="FREQ=DAILY"),
+        "recurrence": pb.Recurrence(rule="FREQ=DAILY"),
     }
-    harness.do(Command(CreateSeriesRequest(**series), item_id="school"))
-    harness.do(Command(SetPolicyRequest(operator_id="olu", policy=daily(KATHMANDU))))
-    harness.do(Command(ChangeSeriesRequest(series_id="school", **series)))
+    harness.do(Command(pb.CreateSeriesRequest(**series), item_id="school"))
+    harness.do(Command(pb.SetPolicyRequest(operator_id="olu", policy=daily(KATHMANDU))))
+    harness.do(Command(pb.ChangeSeriesRequest(series_id="school", **series)))
     assert queries.find_series(harness.market, "school").recurrence.time_zone == NEW_YORK
 
 
@@ -196,4 +189,4 @@ def test_an_unknown_zone_is_refused() -> None:
     with pytest.raises(PolicyError, match="time_zone: must be an IANA time zone, for example America/New_York"):
         policy.parse('extends = "plain"\ntime_zone = "New York"', "mine")
     with pytest.raises(InvalidField, match=r"policy\.time_zone"):
-        MarketHarness().do(Command(SetPolicyRequest(operator_id="olu", policy=daily("Mars/Olympus"))))
+        MarketHarness().do(Command(pb.SetPolicyRequest(operator_id="olu", policy=daily("Mars/Olympus"))))

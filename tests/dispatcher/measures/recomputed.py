@@ -13,14 +13,11 @@ import h3
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.measures import CATALOGUE, Reading
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 WAITING, EN_ROUTE, AT_PICKUP, ON_JOB = range(4)
-ACCEPTED = courier_pb.OFFER_OUTCOME_ACCEPTED
-DECLINED = courier_pb.OFFER_OUTCOME_DECLINED
+ACCEPTED = pb.OFFER_OUTCOME_ACCEPTED
+DECLINED = pb.OFFER_OUTCOME_DECLINED
 Interval = tuple[int, int]
 
 
@@ -50,7 +47,7 @@ class Work:
 class Day:
     """A whole log. Shifts, phases and offers that are still open end with it."""
 
-    log: list[events_pb.Event]
+    log: list[pb.Event]
     work: dict[str, Work] = field(default_factory=lambda: defaultdict(Work))
     end_us: int = 0
 
@@ -110,9 +107,9 @@ class Day:
                         timestamp_us(event.time),
                         kind,
                         getattr(body, "job_id", ""),
-                        types_pb.Account.Name(leg.account).removeprefix("ACCOUNT_"),
+                        pb.Account.Name(leg.account).removeprefix("ACCOUNT_"),
                         leg.holder_id,
-                        types_pb.PriceLineKind.Name(leg.line).removeprefix("PRICE_LINE_KIND_"),
+                        pb.PriceLineKind.Name(leg.line).removeprefix("PRICE_LINE_KIND_"),
                         leg.minor_units,
                     )
                     database.execute("INSERT INTO leg VALUES (?, ?, ?, ?, ?, ?, ?, ?)", row)
@@ -142,24 +139,24 @@ class Day:
         return defaultdict(int, rows.fetchall())
 
     @cached_property
-    def jobs(self) -> dict[str, job_pb.Job]:
+    def jobs(self) -> dict[str, pb.Job]:
         """Return the jobs as they were placed."""
         return {body.job.job_id: body.job for _, body in self.bodies("job_placed")}
 
-    def completed(self) -> list[tuple[job_pb.Job, float, int, int]]:
+    def completed(self) -> list[tuple[pb.Job, float, int, int]]:
         """Return (job, minutes on it, pay, pay without surge) of completed jobs, whose ``end_time`` is set."""
         picked_up = {body.job_id: at for at, body in self.bodies("job_picked_up")}
         found = []
         for at, body in self.bodies("job_completed"):
             job = copy_message(self.jobs[body.job_id])
-            pay = sum(leg.minor_units for leg in body.postings.legs if leg.account == types_pb.ACCOUNT_COURIER)
+            pay = sum(leg.minor_units for leg in body.postings.legs if leg.account == pb.ACCOUNT_COURIER)
             base = job.surge.base_pay_minor_units if job.HasField("surge") else job.pay.total.minor_units
             job.end_time.CopyFrom(timestamp(at))
             found.append((job, (at - picked_up[body.job_id]) / (60 * SECOND), pay, base))
         return found
 
 
-def half(job: job_pb.Job, centre: float) -> str:
+def half(job: pb.Job, centre: float) -> str:
     """Return the zone class of a pickup, "north" or "south" of the latitude ``centre``, by the centre of its cell."""
     position = job.stops[0].place.position
     latitude, _ = h3.cell_to_latlng(h3.latlng_to_cell(position.latitude, position.longitude, 9))

@@ -15,7 +15,7 @@ from dispatcher.market import queries
 from dispatcher.measures import Measures
 from dispatcher.measures.accumulators import ACCUMULATORS, Histogram, on, register
 from dispatcher.measures.records.records import Records
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from tests.support.kit import MarketHarness
 from tests.support.sources import import_again
 
@@ -27,14 +27,14 @@ class LongestTrip:
     metres: int = 0
 
     @on("job_completed")
-    def add(self, body: events_pb.JobCompleted, records: Records) -> None:
+    def add(self, body: pb.JobCompleted, records: Records) -> None:
         self.metres = max(self.metres, records.jobs[body.job_id].metres)
 
 
 @dataclass(slots=True)
 class Misspelt:
     @on("job_complete")
-    def add(self, _body: events_pb.JobCompleted, _records: Records) -> None:
+    def add(self, _body: pb.JobCompleted, _records: Records) -> None:
         """Never called."""
 
 

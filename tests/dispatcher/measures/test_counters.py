@@ -8,7 +8,7 @@ import pytest
 
 from dispatcher.core.times import timestamp_us
 from dispatcher.measures import Measures, Reading
-from gig.v1.events_pb2 import Event
+from gig.v1 import pb
 from services.metrics.exporter import MeasureCollector
 from tests.dispatcher.measures.recomputed import Day, values
 from tests.sizes import Size
@@ -26,7 +26,7 @@ def scrape(measures: Measures) -> dict[tuple[str, ...], float]:
     return {(sample.name, *sample.labels.values()): sample.value for sample in samples}
 
 
-def check_scrapes(log: list[Event], step: int) -> None:
+def check_scrapes(log: list[pb.Event], step: int) -> None:
     """Scrape between two events, after every ``step`` of them. Compare the series, and at last the measures."""
     scraped = Measures()
     unread = Measures()

@@ -16,8 +16,7 @@ from dispatcher.measures.courier_measures import (
     compute_own_values,
 )
 from dispatcher.measures.report import compute_reading
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1 import pb
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, contest, decide, decision_of
 from tests.dispatcher.measures.recomputed import Day
 from tests.support.kit import MarketHarness, north
@@ -84,9 +83,7 @@ def test_each_average_of_the_market_appears_with_the_tenth_person_whom_it_descri
     ratings = []
     for number in range(10):
         assert not shown() & {"rating_inflation", "rater_leniency", "rating_asymmetry"}
-        given = rating_pb.RateJobRequest(
-            job_id=f"job-{number}", rater="ACTOR_CLIENT", rater_id=f"client-{number}", stars=4
-        )
+        given = pb.RateJobRequest(job_id=f"job-{number}", rater="ACTOR_CLIENT", rater_id=f"client-{number}", stars=4)
         ratings.append(harness.rate_openly(given).decision_id)
     assert {"rating_inflation", "rater_leniency", "rating_asymmetry"} <= shown()
 
@@ -125,7 +122,7 @@ def test_a_withdrawn_offer_and_weeks_without_events_count_the_same_with_and_with
     harness.place()
     harness.round()
     harness.wait(5)
-    harness.do(Command(CancelJobRequest(job_id="job", client_id=harness.job().client_id)))
+    harness.do(Command(pb.CancelJobRequest(job_id="job", client_id=harness.job().client_id)))
     often = Measures()
     once = Measures()
     for event in harness.log:

@@ -9,7 +9,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.times import HOUR_US
 from dispatcher.measures.catalogue.market import ClientWaits
 from dispatcher.measures.report import compute_reading
-from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness
 
 
@@ -23,7 +23,7 @@ def test_an_area_appears_for_an_hour_once_it_has_lost_three_jobs(ending: str) ->
     if ending == "abandoned":
         for job_id in "abc":
             assert compute_reading(harness.log)[ClientWaits].count_losses(harness.now) == {}
-            harness.do(Command(CancelJobRequest(client_id="ann", job_id=job_id)))
+            harness.do(Command(pb.CancelJobRequest(client_id="ann", job_id=job_id)))
 
     waits = compute_reading(harness.log)[ClientWaits]
     ((area, count),) = waits.count_losses(harness.now).items()
@@ -37,5 +37,5 @@ def test_withdrawing_a_parcel_that_is_not_due_for_hours_is_no_loss(goods: str, a
     harness = MarketHarness(policy.load("parcels"))
     harness.place(kind="JOB_KIND_DELIVERY", goods=goods)
     harness.wait(180)
-    harness.do(Command(CancelJobRequest(client_id="ann", job_id="job")))
+    harness.do(Command(pb.CancelJobRequest(client_id="ann", job_id="job")))
     assert compute_reading(harness.log)[ClientWaits].abandoned == abandoned

@@ -8,7 +8,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.times import DAY_US, SECOND
 from dispatcher.measures import Measures, Reading, measures
 from dispatcher.measures.report import compute_reading
-from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1 import pb
 from tests.dispatcher.measures.recomputed import Day, values
 from tests.support.kit import MarketHarness
 
@@ -20,7 +20,7 @@ def test_a_snapshot_holds_no_position_of_a_courier_who_is_offline() -> None:
     for event in harness.log:
         measures.apply(event)
     assert "407512345" in measures.to_json()
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     measures.apply(harness.log[-1])
     assert "407512345" not in measures.to_json()
 
@@ -59,14 +59,14 @@ def test_only_live_jobs_and_couriers_seen_lately_are_remembered() -> None:
     harness = MarketHarness()
     measures = Measures()
     harness.online("bo")
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     harness.now += 40 * DAY_US
     harness.online("eve")
     for event in harness.log:
         measures.apply(event)
     assert set(measures.records.couriers) == {"bo", "eve"}
     harness.now += 7 * DAY_US
-    harness.do(Command(GoOfflineRequest(courier_id="eve")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="eve")))
     measures.apply(harness.log[-1])
     assert set(measures.records.couriers) == {"eve"}
     assert not measures.records.jobs

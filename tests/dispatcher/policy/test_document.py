@@ -8,7 +8,7 @@ from dispatcher import policy
 from dispatcher.core import money
 from dispatcher.explain.policy_document import format_policy_document
 from dispatcher.policy.document import diff_policies, list_parameters
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from tests.support.floors import shift_floor
 
 
@@ -27,7 +27,7 @@ def test_the_presets_name_their_sources(name) -> None:
     assert chosen.sources
     for row in chosen.sources:
         path = row.parameter.split(".")
-        field = policy_pb.Policy.DESCRIPTOR
+        field = pb.Policy.DESCRIPTOR
         for part in path:
             assert part in field.fields_by_name, row.parameter
             field = field.fields_by_name[part].message_type or field

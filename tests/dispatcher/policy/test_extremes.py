@@ -23,16 +23,7 @@ from dispatcher.explain.policy_document import format_policy_document
 from dispatcher.log.lookups import PayLine
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.measures import Measures
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest, SetPolicyRequest
-from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
+from gig.v1 import pb
 from services.worker.methods.statements import WorkRecords, build_statement, compute_phases
 from tests.sizes import costly
 from tests.support.floors import add_floors
@@ -42,7 +33,7 @@ from tests.support.kit import HERE, START, MarketHarness
 
 HOUR_NS = 3600 * 10**9
 FAR = (40.80, -73.94)
-ROOMY = types_pb.Load(persons=4, parcels=8, weight_grams=200_000)
+ROOMY = pb.Load(persons=4, parcels=8, weight_grams=200_000)
 COURIERS = ("bo", "cy", "di")
 # The queue zone contains the pickup, and the other zone the drop-off.
 ZONES = json.dumps(
@@ -56,7 +47,7 @@ ZONES = json.dumps(
 )
 
 
-def full_policy() -> policy_pb.Policy:
+def full_policy() -> pb.Policy:
     """Return a policy with all parts, so that every field has an effect."""
     found = policy.load("city")
     found.matching.CopyFrom(policy.load("shared").matching)
@@ -95,21 +86,21 @@ def _is_ruled(path: FieldPath) -> bool:
 
 
 # A policy with "floor" is refused, whatever its values are.
-PATHS = [path for path in paths_of(policy_pb.Policy.DESCRIPTOR) if _is_ruled(path) and path.fields[0].name != "floor"]
+PATHS = [path for path in paths_of(pb.Policy.DESCRIPTOR) if _is_ruled(path) and path.fields[0].name != "floor"]
 CHANGES = [(path, value) for path in PATHS for value in _values(path)]
 MODELS = ("straight_line", "planar")
 
 
-def _changed(chosen: policy_pb.Policy, path: FieldPath, value: Any) -> None:
+def _changed(chosen: pb.Policy, path: FieldPath, value: Any) -> None:
     if value is None:
         path.holder(chosen).ClearField(path.last.name)
     else:
         path.set(chosen, [value] if path.last.is_repeated else value)
 
 
-def _checked(changes: list[tuple[FieldPath, Any]]) -> policy_pb.Policy | None:
+def _checked(changes: list[tuple[FieldPath, Any]]) -> pb.Policy | None:
     """Return the full policy with other values, or None if the policy would be refused."""
-    chosen = policy_pb.Policy()
+    chosen = pb.Policy()
     chosen.CopyFrom(FULL)
     for path, value in changes:
         _changed(chosen, path, value)
@@ -129,12 +120,12 @@ def _checked(changes: list[tuple[FieldPath, Any]]) -> policy_pb.Policy | None:
 class Day:
     """A day of a market that uses every part of its policy."""
 
-    def __init__(self, chosen: policy_pb.Policy) -> None:
+    def __init__(self, chosen: pb.Policy) -> None:
         self.harness = MarketHarness(chosen, ZONES)
         self.kinds = [tariff.kind for tariff in chosen.fares]
         self.refused: list[str] = []
 
-    def try_(self, command: Command) -> list[events_pb.Event]:
+    def try_(self, command: Command) -> list[pb.Event]:
         """Run a command. A refusal is fine, and any other exception fails the test."""
         try:
             return self.harness.do(command)
@@ -142,14 +133,14 @@ class Day:
             self.refused.append(error.reason)
             return []
 
-    def live(self, then: policy_pb.Policy | None = None) -> None:
+    def live(self, then: pb.Policy | None = None) -> None:
         """Run the day. ``then``: the policy of the second half, which starts with jobs in all states."""
         self._begin()
         for number in range(2):
             self._rounds()
             if number and then is not None:
                 notice_s = queries.policy(self.harness.market).notice_period.seconds
-                self.try_(Command(SetPolicyRequest(policy=then, operator_id="olu")))
+                self.try_(Command(pb.SetPolicyRequest(policy=then, operator_id="olu")))
                 self.harness.wait(notice_s + 1)
                 assert queries.policy(self.harness.market).version == 2 or "CAP_TOO_FAR" in self.refused
                 self._rounds()
@@ -201,7 +192,9 @@ class Day:
                     if step == "COMPLETED":
                         for kind in (1, 4):
                             self.try_(
-                                Command(AddExpenseRequest(courier_id=courier, job_id=job_id, kind=kind, minor_units=1))
+                                Command(
+                                    pb.AddExpenseRequest(courier_id=courier, job_id=job_id, kind=kind, minor_units=1)
+                                )
                             )
                     try:
                         self.harness.progress(step, job_id, courier)
@@ -211,15 +204,15 @@ class Day:
 
     def _rate(self, number: int) -> None:
         for job in list(queries.jobs(self.harness.market).values()):
-            if job.state == job_pb.JOB_STATE_COMPLETED:
-                for rater, rater_id in ((job_pb.ACTOR_CLIENT, job.client_id), (job_pb.ACTOR_COURIER, job.courier_id)):
-                    rating = rating_pb.RateJobRequest(
-                        job_id=job.job_id, rater=rater, rater_id=rater_id, stars=1 + 4 * number
-                    )
+            if job.state == pb.JOB_STATE_COMPLETED:
+                for rater, rater_id in ((pb.ACTOR_CLIENT, job.client_id), (pb.ACTOR_COURIER, job.courier_id)):
+                    rating = pb.RateJobRequest(job_id=job.job_id, rater=rater, rater_id=rater_id, stars=1 + 4 * number)
                     self.try_(Command(rating))
-                self.try_(Command(AddTipRequest(client_id=job.client_id, job_id=job.job_id, minor_units=1_000_000_000)))
-            elif job.state == job_pb.JOB_STATE_QUEUED:
-                self.try_(Command(CancelJobRequest(job_id=job.job_id, client_id=job.client_id)))
+                self.try_(
+                    Command(pb.AddTipRequest(client_id=job.client_id, job_id=job.job_id, minor_units=1_000_000_000))
+                )
+            elif job.state == pb.JOB_STATE_QUEUED:
+                self.try_(Command(pb.CancelJobRequest(job_id=job.job_id, client_id=job.client_id)))
         self._place(f"b{number}")
 
     def _tick(self) -> None:
@@ -230,11 +223,11 @@ class Day:
             harness.wait(120)
 
     def _review(self) -> None:
-        self.try_(Command(OpenReviewRequest(operator_id="olu", subject_id="bo", statement="a complaint")))
+        self.try_(Command(pb.OpenReviewRequest(operator_id="olu", subject_id="bo", statement="a complaint")))
         for reviewer in ("ria", "rex", "ray"):
-            for event in self.try_(Command(ClaimReviewRequest(reviewer_id=reviewer))):
+            for event in self.try_(Command(pb.ClaimReviewRequest(reviewer_id=reviewer))):
                 decided = Command(
-                    DecideReviewRequest(
+                    pb.DecideReviewRequest(
                         reviewer_id=reviewer,
                         review_id=event.review_claimed.review_id,
                         outcome=2,
@@ -246,10 +239,10 @@ class Day:
     def _end(self) -> None:
         harness = self.harness
         for courier in COURIERS:
-            self.try_(Command(GoOfflineRequest(courier_id=courier)))
+            self.try_(Command(pb.GoOfflineRequest(courier_id=courier)))
         harness.wait(30 * 86_400)
         harness.round()
-        self.try_(Command(SetPolicyRequest(policy=queries.policy(harness.market), operator_id="olu")))
+        self.try_(Command(pb.SetPolicyRequest(policy=queries.policy(harness.market), operator_id="olu")))
         for book in (queries.rating_book(harness.market, person) for person in (COURIERS[0], "nobody")):
             for person in book.rated:
                 assert np.isfinite(book.score(person, harness.now / SECOND, queries.score_rules(harness.market)))
@@ -268,7 +261,7 @@ class Day:
         assert again.snapshot() == harness.market.snapshot()
 
 
-def statement_of(harness: MarketHarness) -> pay_pb.GetStatementResponse:
+def statement_of(harness: MarketHarness) -> pb.GetStatementResponse:
     """Return the statement of a courier from the postings of the log."""
     at = datetime.fromtimestamp(harness.now / SECOND, UTC)
     lines = [
@@ -287,7 +280,7 @@ def statement_of(harness: MarketHarness) -> pay_pb.GetStatementResponse:
         for event in harness.log
         if "postings" in (body := getattr(event, event.WhichOneof("body"))).DESCRIPTOR.fields_by_name
         for leg in body.postings.legs
-        if leg.account == types_pb.ACCOUNT_COURIER and leg.holder_id == "bo"
+        if leg.account == pb.ACCOUNT_COURIER and leg.holder_id == "bo"
     ]
 
     jobs = [job for job in queries.jobs(harness.market).values() if job.courier_id == "bo"]
@@ -339,8 +332,8 @@ def _repairs() -> list[tuple[FieldPath, Any]]:
         "surge.additive_minor_units": 1_000_000_000,
         "standing.declines_may_count": True,
         "privacy.expire_after": None,
-        "floors.counts": policy_pb.COUNTED_WORK_TRIP,
-        "floors.settled": policy_pb.SETTLED_BY_JOB,
+        "floors.counts": pb.COUNTED_WORK_TRIP,
+        "floors.settled": pb.SETTLED_BY_JOB,
         "surge.emergency_caps.end_time": None,
         "capacities.vehicle_type": FULL.capacities[0].vehicle_type,
         "work.costs.vehicle_type": FULL.work.costs[0].vehicle_type,
@@ -397,7 +390,7 @@ EARLIER: list[tuple[str, tuple[float | None, ...]]] = [
     ("name", "seconds"), [(name, seconds) for name, values in EARLIER for seconds in values], ids=str
 )
 def test_a_market_continues_with_values_that_earlier_versions_accepted(name: str, seconds: float | None) -> None:
-    chosen = policy_pb.Policy()
+    chosen = pb.Policy()
     chosen.CopyFrom(FULL)
     *parents, field = name.split(".")
     part: Any = chosen

@@ -16,8 +16,7 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import PolicyError
 from dispatcher.market import queries
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1 import pb
 from tests.support.fuzz.contract import paths_of
 from tests.support.kit import MarketHarness
 
@@ -61,14 +60,14 @@ def test_a_market_keeps_a_currency_that_no_file_can_choose() -> None:
     chosen.currency_code = "ZZZ"
     harness = MarketHarness(chosen)
     chosen.offers.time_to_answer.seconds += 1
-    harness.do(Command(SetPolicyRequest(policy=policy.validate_policy(chosen), operator_id="op")))
+    harness.do(Command(pb.SetPolicyRequest(policy=policy.validate_policy(chosen), operator_id="op")))
     assert queries.policy(harness.market).offers == chosen.offers
 
 
 def test_each_list_of_rows_has_a_key_or_allows_equal_rows() -> None:
     lists = {
         ".".join(field.name for field in path.fields[: depth + 1])
-        for path in paths_of(policy_pb.Policy.DESCRIPTOR)
+        for path in paths_of(pb.Policy.DESCRIPTOR)
         for depth, field in enumerate(path.fields[:-1])
         if field.is_repeated
     }
@@ -122,7 +121,7 @@ WEIRD = st.sampled_from(
 )
 
 
-@given(path=st.sampled_from(list(paths_of(policy_pb.Policy.DESCRIPTOR))), value=WEIRD)
+@given(path=st.sampled_from(list(paths_of(pb.Policy.DESCRIPTOR))), value=WEIRD)
 def test_a_policy_file_with_any_value_is_read_or_refused(path, value) -> None:
     document: dict[str, Any] = {"extends": "plain"}
     table = document
@@ -184,4 +183,4 @@ def test_a_file_with_a_removed_parameter_is_refused_with_advice(path: str) -> No
 
 def test_a_file_that_bundles_by_the_flow_loads_with_the_route_search() -> None:
     text = 'extends = "plain"\n[matching.sharing]\njobs_per_offer = 2\njobs_per_courier = 2'
-    assert policy.parse(text, "mine").matching.solver == policy_pb.SOLVER_ROUTE_SEARCH
+    assert policy.parse(text, "mine").matching.solver == pb.SOLVER_ROUTE_SEARCH

@@ -12,8 +12,7 @@ from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copy_message
 from dispatcher.market import queries
 from dispatcher.policy.merging import find_base, find_conflicts, find_undone_changes, merge_policies, write_changes
-from gig.v1.oversight_service_pb2 import PolicyPublication, SetPolicyRequest
-from gig.v1.policy_pb2 import Policy
+from gig.v1 import pb
 from tests.sizes import costly
 from tests.support.kit import MarketHarness
 
@@ -51,7 +50,7 @@ def edit(edits: list[tuple[str, str]]) -> str:
     return text
 
 
-def load(edits: list[tuple[str, str]]) -> Policy:
+def load(edits: list[tuple[str, str]]) -> pb.Policy:
     return policy.parse(edit(edits), "policy.toml")
 
 
@@ -76,7 +75,7 @@ def test_if_both_have_changed_a_parameter_it_is_shown_and_a_merge_keeps_ours() -
     assert merge_policies(BASE, ours, theirs) == ours
 
 
-def update(history: list[PolicyPublication], ours: Policy, path: str = "here") -> tuple[Policy, set[str]]:
+def update(history: list[pb.PolicyPublication], ours: pb.Policy, path: str = "here") -> tuple[pb.Policy, set[str]]:
     """Return the merged policy and the parameters in conflict."""
     latest = history[-1].policy
     merged = merge_policies(history[find_base(history, path)].policy, ours, latest)
@@ -87,14 +86,14 @@ PARAMETERS = ("tax_basis_points", "employment.hourly_wage", "fares[0].base")
 VALUES = st.tuples(*[st.sampled_from((600, 700, 800))] * len(PARAMETERS))
 
 
-def with_values(values: tuple[int, ...]) -> Policy:
+def with_values(values: tuple[int, ...]) -> pb.Policy:
     edited = copy_message(BASE)
     edited.tax_basis_points, edited.employment.hourly_wage, edited.fares[0].base = values
     return edited
 
 
-def to_history(publications: list[tuple[str, tuple[int, ...]]]) -> list[PolicyPublication]:
-    return [PolicyPublication(file_id=path, policy=with_values(values)) for path, values in publications]
+def to_history(publications: list[tuple[str, tuple[int, ...]]]) -> list[pb.PolicyPublication]:
+    return [pb.PolicyPublication(file_id=path, policy=with_values(values)) for path, values in publications]
 
 
 @costly()
@@ -153,7 +152,7 @@ def test_an_old_copy_conflicts_however_often_the_desk_has_changed_the_value_sinc
         assert update(history, with_values((600, 700, fare)))[1] == {"fares[0].base"}
 
 
-def with_fares(rows: dict[str, int]) -> Policy:
+def with_fares(rows: dict[str, int]) -> pb.Policy:
     edited = copy_message(BASE)
     del edited.fares[:]
     for name, amount in rows.items():
@@ -169,7 +168,7 @@ FARES = st.lists(st.tuples(st.sampled_from("abcd"), st.sampled_from((600, 700, 8
 @example(base={"a": 600}, ours={"b": 600, "a": 600}, theirs={"c": 600, "a": 600})
 @example(base={"a": 600, "b": 600}, ours={"a": 600, "c": 600, "b": 700}, theirs={"b": 600, "a": 600})
 def test_rows_are_merged_by_their_keys_and_keep_the_order_that_the_desk_chose(base, ours, theirs) -> None:
-    history = [PolicyPublication(policy=with_fares(rows)) for rows in (base, theirs)]
+    history = [pb.PolicyPublication(policy=with_fares(rows)) for rows in (base, theirs)]
     merged, conflicts = update(history, with_fares(ours))
 
     def has_moved(rows: dict[str, int]) -> bool:
@@ -193,7 +192,7 @@ def test_another_travel_model_conflicts_with_an_edit_of_the_old_one() -> None:
     replaced = copy_message(BASE)
     replaced.travel.roads.speed_factors.append(0.9)
     for ours, theirs in ((edited, replaced), (replaced, edited)):
-        assert update([PolicyPublication(policy=BASE), PolicyPublication(policy=theirs)], ours)[1]
+        assert update([pb.PolicyPublication(policy=BASE), pb.PolicyPublication(policy=theirs)], ours)[1]
 
 
 @pytest.mark.parametrize("notice_s", [0, 86_400])
@@ -202,7 +201,7 @@ def test_the_market_refuses_an_edit_that_would_undo_one_that_its_author_has_not_
     seen = queries.policy(harness.market)
     first = policy.apply_changes(seen, "employment.hourly_wage = 1600")
     second = policy.apply_changes(seen, "tax_basis_points = 810")
-    requests = [SetPolicyRequest(operator_id="olu", policy=edited, based_on=seen) for edited in (first, second)]
+    requests = [pb.SetPolicyRequest(operator_id="olu", policy=edited, based_on=seen) for edited in (first, second)]
 
     harness.do(Command(requests[0]))
     with pytest.raises(WrongState, match=r"employment\.hourly_wage to \$16\.00"):

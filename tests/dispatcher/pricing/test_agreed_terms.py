@@ -14,31 +14,25 @@ from dispatcher.core.times import timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.languages.reasons import format_record_reason
 from dispatcher.market import Market, queries
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, spec
 
-TOP_UP = types_pb.PRICE_LINE_KIND_TOP_UP
+TOP_UP = pb.PRICE_LINE_KIND_TOP_UP
 
 
-def agreed_policy() -> policy_pb.Policy:
+def agreed_policy() -> pb.Policy:
     chosen = policy.load("plain")
     chosen.jobs.lost_contact.fare_basis_points = 5000
     chosen.floors.add(
-        counts=policy_pb.COUNTED_WORK_TRIP,
-        settled=policy_pb.SETTLED_BY_JOB,
-        kind=types_pb.JOB_KIND_RIDE,
+        counts=pb.COUNTED_WORK_TRIP,
+        settled=pb.SETTLED_BY_JOB,
+        kind=pb.JOB_KIND_RIDE,
         rates=[{"minimum": 5000}],
     )
     return chosen
 
 
-def other_terms() -> policy_pb.Policy:
+def other_terms() -> pb.Policy:
     """Return a policy in which each term that concerns a running job differs."""
     chosen = policy.load("plain")
     for tariff in (*chosen.fares, *chosen.pays):
@@ -50,14 +44,14 @@ def other_terms() -> policy_pb.Policy:
     chosen.jobs.cancellation_grace.seconds = 0
     chosen.jobs.late_tolerance.seconds = 86_400
     chosen.jobs.no_show_after.seconds = 0
-    chosen.jobs.lost_contact.fault = job_pb.FAULT_CLIENT
+    chosen.jobs.lost_contact.fault = pb.FAULT_CLIENT
     chosen.jobs.lost_contact.fare_basis_points = 10_000
     chosen.jobs.lost_contact.pay_basis_points = 0
     return chosen
 
 
-def publish(harness: MarketHarness, chosen: policy_pb.Policy) -> None:
-    harness.do(Command(SetPolicyRequest(policy=chosen, operator_id="olu")))
+def publish(harness: MarketHarness, chosen: pb.Policy) -> None:
+    harness.do(Command(pb.SetPolicyRequest(policy=chosen, operator_id="olu")))
 
 
 def complete_after_waiting(harness: MarketHarness) -> None:
@@ -71,7 +65,7 @@ def complete_after_waiting(harness: MarketHarness) -> None:
 def cancel_after(seconds: float) -> Callable[[MarketHarness], None]:
     def run(harness: MarketHarness) -> None:
         harness.wait(seconds)
-        harness.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
+        harness.do(Command(pb.CancelJobRequest(job_id="job", client_id="ann")))
 
     return run
 
@@ -84,7 +78,7 @@ def report_no_show(harness: MarketHarness) -> None:
 
 def lose_contact(harness: MarketHarness) -> None:
     harness.progress("PICKED_UP")
-    harness.do(Command(events_pb.ContactLost(courier_id="bo", last_heard_time=timestamp(harness.now))))
+    harness.do(Command(pb.ContactLost(courier_id="bo", last_heard_time=timestamp(harness.now))))
     harness.wait(86_400)
     harness.do(Command(commands.EndLostJobs(courier_id="bo")))
 
@@ -141,9 +135,9 @@ def test_the_explanation_of_the_pay_names_the_policy_by_which_it_was_computed() 
 def test_a_quote_keeps_its_terms_if_the_policy_changes_before_it_is_accepted() -> None:
     harness = MarketHarness()
     harness.online()
-    harness.do(Command(QuoteJobRequest(client_id="ann", spec=spec()), item_id="job"))
+    harness.do(Command(pb.QuoteJobRequest(client_id="ann", spec=spec()), item_id="job"))
     publish(harness, other_terms())
-    harness.do(Command(PlaceJobRequest(quote_id="job", client_id="ann")))
+    harness.do(Command(pb.PlaceJobRequest(quote_id="job", client_id="ann")))
     harness.round()
     harness.answer(harness.job().offer_id)
     cancel_after(200)(harness)
@@ -169,6 +163,6 @@ def test_a_replaced_policy_is_kept_only_while_a_job_or_a_shift_needs_it() -> Non
     assert [kept.version for kept in harness.market.snapshot().earlier_policies] == [1, 2]
     harness.progress("PICKED_UP")
     harness.progress("COMPLETED")
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     publish(harness, other_terms())
     assert not harness.market.snapshot().earlier_policies

@@ -16,10 +16,7 @@ from dispatcher.ledger.ledger_check import LedgerCheck
 from dispatcher.market import Market, queries
 from dispatcher.pricing import floors
 from dispatcher.pricing.tariffs import MAX_JOB_AMOUNT, MAX_SUM, saturate
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.oversight_service_pb2 import SetZonesRequest
-from gig.v1.pay_service_pb2 import AddTipRequest
+from gig.v1 import pb
 from tests.support.floors import shift_floor, with_fixed_rates
 from tests.support.kit import MarketHarness
 from tests.support.zones import collection, square
@@ -40,7 +37,7 @@ def extreme(data: st.DataObject, message: Message, names: tuple[str, ...]) -> No
         setattr(message, name, data.draw(st.sampled_from([getattr(message, name), 0, GREATEST])))
 
 
-def drawn(data: st.DataObject) -> policy_pb.Policy:
+def drawn(data: st.DataObject) -> pb.Policy:
     chosen = with_fixed_rates(data.draw(st.sampled_from(["plain", "city", "prop22", "nyc-tlc", "fairwork"])))
     for tariff in (*chosen.fares, *chosen.pays):
         extreme(data, tariff, TARIFF)
@@ -79,14 +76,14 @@ def work(data: st.DataObject, harness: MarketHarness, job_id: str) -> None:
     harness.progress("PICKED_UP", job_id)
     harness.wait(data.draw(st.sampled_from([1.0, 30 * DAY_S])))
     harness.progress("COMPLETED", job_id)
-    harness.do(Command(AddTipRequest(job_id=job_id, client_id="ann", minor_units=10**9)))
+    harness.do(Command(pb.AddTipRequest(job_id=job_id, client_id="ann", minor_units=10**9)))
 
 
 @given(st.data())
 def test_amounts_fit_for_the_most_expensive_policies_and_the_longest_trips(data: st.DataObject) -> None:
     harness = MarketHarness(drawn(data))
     if data.draw(st.booleans()):
-        harness.do(Command(SetZonesRequest(geojson=collection(TENFOLD), operator_id="op")))
+        harness.do(Command(pb.SetZonesRequest(geojson=collection(TENFOLD), operator_id="op")))
     harness.online("bo", CENTRE)
     refused = set()
     for number in range(3):
@@ -96,7 +93,7 @@ def test_amounts_fit_for_the_most_expensive_policies_and_the_longest_trips(data:
             refused.add(error.reason)
     assert refused <= {"TRIP_TOO_LONG"}
     if not queries.courier(harness.market, "bo").job_ids:
-        harness.do(Command(GoOfflineRequest(courier_id="bo")))
+        harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     check = LedgerCheck()
     assert [fault for event in harness.log for fault in check.check(event)] == []
     found = [amount for event in harness.log for amount in amounts(event)]
@@ -132,5 +129,5 @@ def test_distances_on_old_logs_saturate_so_that_snapshots_work() -> None:
         harness.job(f"job-{number}").trip_distance_metres = 2**63 - 1
         for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
             harness.progress(step, f"job-{number}")
-        harness.do(Command(GoOfflineRequest(courier_id="bo")))
+        harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     assert Market.restore(harness.market.snapshot()).sequence == len(harness.log)

@@ -15,33 +15,30 @@ from dispatcher.ledger import journal
 from dispatcher.market import queries
 from dispatcher.market.job_model.orders import fill_order
 from dispatcher.pricing import cancellation
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1 import pb
 from tests.support.kit import START, MarketHarness
 
-COURIER = types_pb.ACCOUNT_COURIER
-PLATFORM = types_pb.ACCOUNT_PLATFORM
+COURIER = pb.ACCOUNT_COURIER
+PLATFORM = pb.ACCOUNT_PLATFORM
 WEST = (40.75, -73.990)
 EAST = (40.75, -73.960)
 NEAR_EAST = (40.7505, -73.961)
 BEYOND = (40.75, -73.930)
 
 
-def cancel(harness: MarketHarness) -> job_pb.Job:
-    harness.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
+def cancel(harness: MarketHarness) -> pb.Job:
+    harness.do(Command(pb.CancelJobRequest(job_id="job", client_id="ann")))
     return harness.job()
 
 
 def test_cancelling_before_acceptance_or_within_the_grace_is_free() -> None:
     waiting = MarketHarness()
     waiting.place()
-    assert (cancel(waiting).fault, waiting.job().money.fare_minor_units) == (job_pb.FAULT_NOBODY, 0)
+    assert (cancel(waiting).fault, waiting.job().money.fare_minor_units) == (pb.FAULT_NOBODY, 0)
     early = MarketHarness()
     early.assign()
     early.wait(60)
-    assert (cancel(early).fault, early.job().money.fare_minor_units) == (job_pb.FAULT_NOBODY, 0)
+    assert (cancel(early).fault, early.job().money.fare_minor_units) == (pb.FAULT_NOBODY, 0)
 
 
 def test_a_client_who_cancels_late_pays_a_fee_to_the_courier() -> None:
@@ -49,7 +46,7 @@ def test_a_client_who_cancels_late_pays_a_fee_to_the_courier() -> None:
     harness.assign()
     harness.wait(130)
     job = cancel(harness)
-    assert job.fault == job_pb.FAULT_CLIENT
+    assert job.fault == pb.FAULT_CLIENT
     assert "on the way for 2 min 10 s" in format_record_reason(job)
     assert (job.money.fare_minor_units, job.money.pay_minor_units) == (500, 500)
 
@@ -59,7 +56,7 @@ def test_a_client_with_a_late_courier_pays_nothing_and_the_platform_compensates_
     harness.assign()
     harness.wait(600)
     job = cancel(harness)
-    assert job.fault == job_pb.FAULT_PLATFORM
+    assert job.fault == pb.FAULT_PLATFORM
     assert "later than the client had been told" in format_record_reason(job)
     money = job.money
     assert (money.fare_minor_units, money.pay_minor_units, money.platform_minor_units) == (0, 300, -300)
@@ -67,7 +64,7 @@ def test_a_client_with_a_late_courier_pays_nothing_and_the_platform_compensates_
 
 def test_a_delay_of_the_couriers_earlier_job_does_not_change_the_announced_pickup() -> None:
     chosen = policy.load("shared")
-    chosen.matching.sharing.insertion = policy_pb.INSERTION_APPEND
+    chosen.matching.sharing.insertion = pb.INSERTION_APPEND
     harness = MarketHarness(chosen)
     harness.online(at=WEST)
     harness.place("first", client_id="cy", pickup=WEST, dropoff=EAST)
@@ -84,14 +81,14 @@ def test_a_delay_of_the_couriers_earlier_job_does_not_change_the_announced_picku
     (stop, _) = queries.courier(harness.market, "bo").plan
     assert timestamp_us(stop.expected_time) > harness.now > announced + 300 * SECOND
     job = cancel(harness)
-    assert (job.fault, job.money.fare_minor_units) == (job_pb.FAULT_PLATFORM, 0)
+    assert (job.fault, job.money.fare_minor_units) == (pb.FAULT_PLATFORM, 0)
     assert timestamp_us(job.announced_pickup_time) == announced
 
 
 @pytest.mark.parametrize("ends_by", ["cancellation", "no-show"])
 @pytest.mark.parametrize(
     ("late_s", "fault", "fare", "pay"),
-    [(2400, job_pb.FAULT_PLATFORM, 0, 300), (240, job_pb.FAULT_CLIENT, 500, 500)],
+    [(2400, pb.FAULT_PLATFORM, 0, 300), (240, pb.FAULT_CLIENT, 500, 500)],
 )
 def test_a_client_pays_nothing_after_the_courier_arrived_too_late(ends_by, late_s, fault, fare, pay) -> None:
     harness = MarketHarness()
@@ -106,7 +103,7 @@ def test_a_client_pays_nothing_after_the_courier_arrived_too_late(ends_by, late_
         harness.progress("NO_SHOW")
     job = harness.job()
     assert (job.fault, job.money.fare_minor_units, job.money.pay_minor_units) == (fault, fare, pay)
-    assert ("40 min 0 s later than the client" in format_record_reason(job)) == (fault == job_pb.FAULT_PLATFORM)
+    assert ("40 min 0 s later than the client" in format_record_reason(job)) == (fault == pb.FAULT_PLATFORM)
 
 
 def test_a_job_that_returns_to_the_queue_has_no_announced_pickup() -> None:
@@ -121,11 +118,11 @@ def test_without_an_announced_pickup_the_expected_time_counts_until_the_arrival(
     """Jobs that were accepted in earlier versions have no announced pickup time."""
     rules = policy.load("plain").jobs
     now = START + 3600 * SECOND
-    job = fill_order(job_pb.Job(state=job_pb.JOB_STATE_ASSIGNED, assign_time=timestamp(START)), job_pb.JobSpec())
-    assert cancellation.judge_client_cancellation(job, START, rules, now).fault == job_pb.FAULT_PLATFORM
-    assert cancellation.judge_client_cancellation(job, now, rules, now).fault == job_pb.FAULT_CLIENT
+    job = fill_order(pb.Job(state=pb.JOB_STATE_ASSIGNED, assign_time=timestamp(START)), pb.JobSpec())
+    assert cancellation.judge_client_cancellation(job, START, rules, now).fault == pb.FAULT_PLATFORM
+    assert cancellation.judge_client_cancellation(job, now, rules, now).fault == pb.FAULT_CLIENT
     job.stops[0].arrive_time.CopyFrom(timestamp(now))
-    assert cancellation.judge_client_cancellation(job, START, rules, now).fault == job_pb.FAULT_CLIENT
+    assert cancellation.judge_client_cancellation(job, START, rules, now).fault == pb.FAULT_CLIENT
 
 
 def test_a_courier_can_report_a_no_show_only_after_the_wait() -> None:
@@ -138,7 +135,7 @@ def test_a_courier_can_report_a_no_show_only_after_the_wait() -> None:
     harness.wait(200)
     harness.progress("NO_SHOW")
     job = harness.job()
-    assert (harness.state(), job.fault, job.ended_by) == ("CANCELLED", job_pb.FAULT_CLIENT, job_pb.ACTOR_COURIER)
+    assert (harness.state(), job.fault, job.ended_by) == ("CANCELLED", pb.FAULT_CLIENT, pb.ACTOR_COURIER)
     assert job.money.pay_minor_units == 500
     assert harness.courier_state() == "FREE"
 
@@ -148,7 +145,7 @@ def test_giving_up_an_accepted_job_is_the_couriers_fault_and_costs_nothing() -> 
     harness.assign()
     event = harness.progress("FAILED")[0].job_released
     assert (event.fault, format_record_reason(event)) == (
-        job_pb.FAULT_COURIER,
+        pb.FAULT_COURIER,
         "the courier gave up the job after accepting it",
     )
     assert queries.courier(harness.market, "bo").shift_pay_minor_units == 0
@@ -161,13 +158,13 @@ def test_without_a_row_in_the_table_a_cancellation_is_free() -> None:
     harness.assign()
     harness.wait(200)
     job = cancel(harness)
-    assert job.fault == job_pb.FAULT_CLIENT
+    assert job.fault == pb.FAULT_CLIENT
     assert job.money.fare_minor_units == job.money.pay_minor_units == 0
 
 
 ROWS = st.lists(
     st.builds(
-        policy_pb.CancellationRow,
+        pb.CancellationRow,
         kind=st.integers(0, 2),
         by=st.integers(0, 3),
         fault=st.integers(0, 4),
@@ -182,7 +179,7 @@ ROWS = st.lists(
 def test_the_matching_row_with_the_most_conditions_applies_and_the_first_of_equals(
     rows, kind, by, fault, state
 ) -> None:
-    job = job_pb.Job(state=state, kind=kind)
+    job = pb.Job(state=state, kind=kind)
     fitting = []
     for row in rows:
         wanted = [(row.kind, kind), (row.by, by), (row.fault, fault), (row.state, state)]
@@ -198,10 +195,10 @@ def test_the_matching_row_with_the_most_conditions_applies_and_the_first_of_equa
 
 @given(st.integers(0, 10**6), st.integers(0, 10_000), st.integers(0, 10**6), st.booleans())
 def test_a_fee_is_split_to_the_last_unit_and_balances(fee, share, compensation, held) -> None:
-    row = policy_pb.CancellationRow(
+    row = pb.CancellationRow(
         fee_minor_units=fee, courier_share_basis_points=share, compensation_minor_units=compensation
     )
-    job = job_pb.Job(client_id="ann", courier_id="bo" if held else "")
+    job = pb.Job(client_id="ann", courier_id="bo" if held else "")
     postings = journal.build_cancellation_postings(job, job.courier_id, row)
     if postings is None:
         assert fee == 0

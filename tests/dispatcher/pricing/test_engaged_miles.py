@@ -19,10 +19,7 @@ from dispatcher.market.engine.scheduler import SimulatedPositions
 from dispatcher.market.job_model.stops import get_stop
 from dispatcher.measures.report import compute_reading
 from geo.units import to_e7
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_pb2 import STOP_PURPOSE_PICKUP as PICKUP
-from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1 import pb
 from tests.support.floors import add_floors
 from tests.support.kit import LatLng, MarketHarness, intervention, place_at
 from tests.support.market.operations import AGREED, BY, assign, to
@@ -58,7 +55,7 @@ class Driving:
         self.harness._positions = SimulatedPositions(lambda: self.harness.market, self._moved)
         self.at = at
         self.metres = 0.0
-        self.harness.online(at=at, capacity=types_pb.Load(persons=4, parcels=8, weight_grams=100_000))
+        self.harness.online(at=at, capacity=pb.Load(persons=4, parcels=8, weight_grams=100_000))
 
     def _moved(self, _now_us: int) -> PositionDelta:
         latitude, longitude = (np.array([to_e7(value)]) for value in self.at)
@@ -90,13 +87,17 @@ class Driving:
         """Make the next stop, or the one at another place of the plan."""
         stop = queries.courier(self.harness.market, "bo").plan[place]
         self.drive(self.next_stop(place))
-        self.harness.progress("PICKED_UP" if stop.purpose == PICKUP else "COMPLETED", stop.job_id)
+        self.harness.progress("PICKED_UP" if stop.purpose == pb.STOP_PURPOSE_PICKUP else "COMPLETED", stop.job_id)
 
     def reach_any_stop(self, choice: int) -> None:
         """Make one of the stops that are possible now, whatever the plan says."""
         plan = queries.courier(self.harness.market, "bo").plan
-        pickups = {stop.job_id for stop in plan if stop.purpose == PICKUP}
-        possible = [place for place, stop in enumerate(plan) if stop.purpose == PICKUP or stop.job_id not in pickups]
+        pickups = {stop.job_id for stop in plan if stop.purpose == pb.STOP_PURPOSE_PICKUP}
+        possible = [
+            place
+            for place, stop in enumerate(plan)
+            if stop.purpose == pb.STOP_PURPOSE_PICKUP or stop.job_id not in pickups
+        ]
         if possible:
             self.reach_next_stop(possible[choice % len(possible)])
 
@@ -111,7 +112,7 @@ class Driving:
 
 
 def test_a_job_accepted_on_the_way_does_not_count_the_rest_of_the_first_ride_again() -> None:
-    driving = Driving(WEST, insertion=policy_pb.INSERTION_APPEND)
+    driving = Driving(WEST, insertion=pb.INSERTION_APPEND)
     driving.take("ann's", WEST, EAST)
     driving.reach_next_stop()
     driving.take("cy's", EAST, FAR_EAST, client_id="cy")
@@ -128,7 +129,7 @@ def test_a_job_accepted_on_the_way_does_not_count_the_rest_of_the_first_ride_aga
         min_size=1,
         max_size=4,
     ),
-    insertion=st.sampled_from([policy_pb.INSERTION_APPEND, policy_pb.INSERTION_INSERT]),
+    insertion=st.sampled_from([pb.INSERTION_APPEND, pb.INSERTION_INSERT]),
 )
 def test_engaged_miles_are_the_way_that_the_courier_drives(start, jobs, insertion) -> None:
     """``jobs``: pickup, drop-off, whether Bo makes a stop before he answers, which of his jobs is cancelled then, which
@@ -150,7 +151,7 @@ def test_engaged_miles_are_the_way_that_the_courier_drives(start, jobs, insertio
         held = [job_id for job_id in job_ids if driving.harness.state(job_id) == "ASSIGNED"]
         if cancelled is not None and held:
             job = driving.harness.job(held[cancelled % len(held)])
-            driving.harness.do(Command(CancelJobRequest(job_id=job.job_id, client_id=job.client_id)))
+            driving.harness.do(Command(pb.CancelJobRequest(job_id=job.job_id, client_id=job.client_id)))
 
         for choice in stops:
             driving.reach_any_stop(choice)
@@ -163,21 +164,21 @@ def test_engaged_miles_are_the_way_that_the_courier_drives(start, jobs, insertio
 
 def test_the_way_to_a_kitchen_counts_if_one_of_its_clients_cancels() -> None:
     driving = Driving(WEST)
-    meal = {"kind": types_pb.JOB_KIND_DELIVERY, "pickup": KITCHEN}
+    meal = {"kind": pb.JOB_KIND_DELIVERY, "pickup": KITCHEN}
     driving.harness.place("first", dropoff=EAST, **meal)
     driving.harness.place("second", client_id="cy", dropoff=EAST, **meal)
     driving.accept()
     (first, second, *_) = queries.courier(driving.harness.market, "bo").plan
-    assert (first.purpose, second.purpose) == (PICKUP, PICKUP)
+    assert (first.purpose, second.purpose) == (pb.STOP_PURPOSE_PICKUP, pb.STOP_PURPOSE_PICKUP)
     client_id = driving.harness.job(first.job_id).client_id
-    driving.harness.do(Command(CancelJobRequest(job_id=first.job_id, client_id=client_id)))
+    driving.harness.do(Command(pb.CancelJobRequest(job_id=first.job_id, client_id=client_id)))
     assert driving.finish() == pytest.approx(driving.metres, abs=5)
 
 
 def test_stops_in_another_order_than_planned_count_the_way_that_the_courier_drives() -> None:
     driving = Driving(KITCHEN)
     for client_id, longitude in (("ann", -73.95), ("cy", -73.949)):
-        meal = {"kind": types_pb.JOB_KIND_DELIVERY, "pickup": KITCHEN, "dropoff": (40.75, longitude)}
+        meal = {"kind": pb.JOB_KIND_DELIVERY, "pickup": KITCHEN, "dropoff": (40.75, longitude)}
         driving.harness.place(f"{client_id}'s", client_id=client_id, **meal)
     driving.accept()
     driving.reach_next_stop()
@@ -187,17 +188,17 @@ def test_stops_in_another_order_than_planned_count_the_way_that_the_courier_driv
 
 
 def test_a_job_that_is_cancelled_at_once_adds_no_way() -> None:
-    driving = Driving(WEST, insertion=policy_pb.INSERTION_APPEND)
+    driving = Driving(WEST, insertion=pb.INSERTION_APPEND)
     driving.take("ann's", (40.75, -73.978), WEST)
     driving.take("cy's", WEST, (40.75, -73.995), client_id="cy")
     assert len(queries.courier(driving.harness.market, "bo").job_ids) == 2
-    driving.harness.do(Command(CancelJobRequest(job_id="ann's", client_id="ann")))
+    driving.harness.do(Command(pb.CancelJobRequest(job_id="ann's", client_id="ann")))
     assert driving.finish() == pytest.approx(driving.metres, abs=5)
 
 
 @pytest.mark.parametrize("step", ["ARRIVED", "PICKED_UP"])
 def test_a_stop_between_an_offer_and_its_answer_counts_once(step) -> None:
-    driving = Driving(WEST, insertion=policy_pb.INSERTION_APPEND)
+    driving = Driving(WEST, insertion=pb.INSERTION_APPEND)
     driving.take("ann's", EAST, FAR_EAST)
     driving.harness.place("cy's", client_id="cy", pickup=FAR_EAST, dropoff=(40.75, -73.94))
     driving.harness.round()
@@ -249,7 +250,7 @@ def test_the_drive_to_a_cancelled_job_counts_up_to_the_position_of_the_phone(nex
     driving.take("job", EAST, FAR_EAST)
     driving.drive(EAST, 0.5)
     phones = SimpleNamespace(seen=lambda _: PositionUpdate(*driving.at, driving.harness.now))
-    driving.harness.do(Command(CancelJobRequest(job_id="job", client_id="ann"), live=phones))
+    driving.harness.do(Command(pb.CancelJobRequest(job_id="job", client_id="ann"), live=phones))
     if next_pickup:
         driving.harness.place("next", pickup=next_pickup, dropoff=FAR_EAST)
         assign(driving.harness, "next", mode=AGREED)

@@ -19,17 +19,12 @@ from dispatcher.ledger import journal
 from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market, queries
 from dispatcher.pricing import floors
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest
-from gig.v1.pay_service_pb2 import AddTipRequest
+from gig.v1 import pb
 from tests.support.floors import shift_floor, with_fixed_rates
 from tests.support.kit import HERE, START, MarketHarness, place_at
 
 RATE = st.integers(0, 500_000)
-TOP_UP = types_pb.PRICE_LINE_KIND_TOP_UP
+TOP_UP = pb.PRICE_LINE_KIND_TOP_UP
 
 
 def nearest(amount: Fraction) -> int:
@@ -37,7 +32,7 @@ def nearest(amount: Fraction) -> int:
     return (amount + Fraction(1, 2)).__floor__()
 
 
-def topped(line: types_pb.PriceLine | None) -> int:
+def topped(line: pb.PriceLine | None) -> int:
     return 0 if line is None else line.minor_units
 
 
@@ -125,7 +120,7 @@ def test_california_has_a_floor_for_engaged_time_without_waiting_between_jobs() 
         earned += 100
         harness.wait(3000)
 
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     assert not any(event.HasField("period_settled") for event in harness.log)
 
     harness.wait(15 * 86_400)
@@ -156,18 +151,18 @@ def test_a_pay_period_can_end_during_a_job() -> None:
     assert second.engaged.seconds == 1800
 
 
-def settled_periods(harness: MarketHarness) -> list[events_pb.PeriodSettled]:
+def settled_periods(harness: MarketHarness) -> list[pb.PeriodSettled]:
     return [event.period_settled for event in harness.log if event.HasField("period_settled")]
 
 
 def test_a_pay_period_begins_with_the_first_work_and_not_with_the_end_of_a_shift() -> None:
     harness = MarketHarness(with_fixed_rates("prop22"))
     harness.online()
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     harness.wait(15 * 86_400)
     assert settled_periods(harness) == []
     harness.online()
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     harness.wait(60)
     harness.online()
     began_us = harness.now
@@ -181,10 +176,10 @@ def test_a_log_in_which_a_period_without_work_was_settled_still_folds() -> None:
     """Earlier versions began a period when a courier went offline without work."""
     harness = MarketHarness(with_fixed_rates("prop22"))
     harness.online()
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     start_time = timestamp(harness.now)
     harness.wait(15 * 86_400)
-    event = events_pb.Event(sequence=harness.market.sequence + 1, time=timestamp(harness.now))
+    event = pb.Event(sequence=harness.market.sequence + 1, time=timestamp(harness.now))
     event.period_settled.courier_id = "bo"
     event.period_settled.start_time.CopyFrom(start_time)
     event.period_settled.end_time.CopyFrom(event.time)
@@ -232,7 +227,7 @@ def test_the_top_up_of_a_pay_period_counts_towards_the_guarantee_of_the_shift() 
     harness.wait(3600)
     harness.wait(1800)
     harness.progress("COMPLETED")
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     (first,) = settled_periods(harness)
     assert first.top_up.minor_units == 1980
     assert earned_by_bo(harness) == 4500
@@ -243,11 +238,11 @@ def test_a_shift_counts_only_its_part_of_the_top_up_of_a_pay_period() -> None:
     harness = with_both_floors()
     harness.online()
     harness.serve("first", trip_s=1200.0)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     harness.online()
     harness.serve("second", trip_s=2400.0)
     (settled,) = settled_periods(harness)
-    second = harness.do(Command(GoOfflineRequest(courier_id="bo")))[-1].courier_offline
+    second = harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))[-1].courier_offline
     assert settled.top_up.minor_units == 1980 - 1000
     assert second.top_up.minor_units == 2000 - 100 - round(980 * 2 / 3)
 
@@ -257,33 +252,33 @@ def test_the_floor_per_online_hour_counts_all_time_online_and_no_tips() -> None:
     harness.online()
     harness.serve(trip_s=600.0)
     earned = queries.courier(harness.market, "bo").shift_pay_minor_units
-    harness.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=10_000)))
+    harness.do(Command(pb.AddTipRequest(client_id="ann", job_id="job", minor_units=10_000)))
     assert queries.courier(harness.market, "bo").shift_pay_minor_units == earned
     harness.wait(3000)
-    events = harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    events = harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     assert events[-1].courier_offline.top_up.minor_units == 2300 - earned
 
 
 @pytest.mark.parametrize("is_closing", [False, True])
 def test_the_floor_per_online_hour_counts_work_after_the_planned_end_of_the_shift(is_closing) -> None:
     harness = MarketHarness(policy.load("fairwork"))
-    profile = courier_pb.CourierProfile(vehicle_type=types_pb.VEHICLE_TYPE_CAR)
-    online = courier_pb.GoOnline(profile=profile, position=place_at(HERE).position)
+    profile = pb.CourierProfile(vehicle_type=pb.VEHICLE_TYPE_CAR)
+    online = pb.GoOnline(profile=profile, position=place_at(HERE).position)
     online.shift_end.CopyFrom(timestamp(harness.now + 3600 * SECOND))
-    harness.do(Command(GoOnlineRequest(courier_id="bo", online=online)))
+    harness.do(Command(pb.GoOnlineRequest(courier_id="bo", online=online)))
     harness.wait(3000)
     harness.place()
     harness.round()
     harness.answer(harness.job().offer_id)
     harness.progress("PICKED_UP")
     if is_closing:
-        harness.do(Command(GoOfflineRequest(courier_id="bo")))
+        harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     harness.wait(4200)
     harness.progress("COMPLETED")
     if not is_closing:
         # The courier gets no more offers, so this hour does not count.
         harness.wait(3600)
-        harness.do(Command(GoOfflineRequest(courier_id="bo")))
+        harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     assert queries.courier(harness.market, "bo").shift_pay_minor_units == 2 * 2300
 
 
@@ -317,7 +312,7 @@ def test_the_clocks_of_a_shift_add_up_to_the_time_online() -> None:
     harness.wait(400)
     harness.progress("COMPLETED")
     harness.wait(20)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     shift = harness.market.courier_view("bo").shift
     spent = [shift.waiting.seconds, shift.to_pickup.seconds, shift.at_pickup.seconds, shift.with_job.seconds]
     assert spent == [120, 50, 30, 400]
@@ -327,22 +322,22 @@ def test_only_the_client_can_tip_and_the_courier_gets_all_of_it() -> None:
     harness = MarketHarness()
     harness.online()
     harness.serve()
-    tip = Command(AddTipRequest(client_id="ann", job_id="job", minor_units=250))
+    tip = Command(pb.AddTipRequest(client_id="ann", job_id="job", minor_units=250))
     event = harness.do(tip)[0]
     assert [(leg.holder_id, leg.minor_units) for leg in event.tip_added.postings.legs] == [("ann", -250), ("bo", 250)]
-    harness.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=50)))
+    harness.do(Command(pb.AddTipRequest(client_id="ann", job_id="job", minor_units=50)))
     assert harness.job().money.tip_minor_units == 300
     with pytest.raises(NotYours):
-        harness.do(Command(AddTipRequest(client_id="eve", job_id="job", minor_units=1)))
-    past = commands.PastJob(job=job_pb.Job.FromString(harness.job().SerializeToString()))
+        harness.do(Command(pb.AddTipRequest(client_id="eve", job_id="job", minor_units=1)))
+    past = commands.PastJob(job=pb.Job.FromString(harness.job().SerializeToString()))
     harness.wait(8000)
     harness.place("another")
     assert "job" not in queries.jobs(harness.market)
-    late = harness.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=50), past=past))[0]
+    late = harness.do(Command(pb.AddTipRequest(client_id="ann", job_id="job", minor_units=50), past=past))[0]
     assert late.tip_added.job.money.tip_minor_units == 350
     harness.wait(15 * 86_400)
     with pytest.raises(WrongState, match="too late"):
-        harness.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=50), past=past))
+        harness.do(Command(pb.AddTipRequest(client_id="ann", job_id="job", minor_units=50), past=past))
 
 
 def test_a_job_can_have_ten_tips() -> None:
@@ -350,9 +345,9 @@ def test_a_job_can_have_ten_tips() -> None:
     harness.online()
     harness.serve()
     for _ in range(10):
-        harness.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=1)))
+        harness.do(Command(pb.AddTipRequest(client_id="ann", job_id="job", minor_units=1)))
     with pytest.raises(WrongState, match="at most 10 tips"):
-        harness.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=1)))
+        harness.do(Command(pb.AddTipRequest(client_id="ann", job_id="job", minor_units=1)))
     assert harness.job().money.tip_minor_units == 10
 
 

@@ -9,9 +9,7 @@ from dispatcher import policy
 from dispatcher.languages.reasons import format_record_reason
 from dispatcher.pricing.prices import Served, Surge, add_detour, compute_changed_price, price_job, prorate
 from dispatcher.pricing.tariffs import to_rates
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.policy_pb2 import Policy, Tariff
-from gig.v1.types_pb2 import Price
+from gig.v1 import pb
 
 
 @pytest.mark.parametrize(
@@ -24,8 +22,8 @@ from gig.v1.types_pb2 import Price
 )
 def test_a_discount_ends_at_the_minimum_fare_and_says_so(metres, fare, rule) -> None:
     chosen = policy.load("plain")
-    chosen.surge.mode = job_pb.SURGE_MODE_MULTIPLICATIVE
-    job = job_pb.Job(trip_distance_metres=metres, trip_duration=Duration(seconds=400))
+    chosen.surge.mode = pb.SURGE_MODE_MULTIPLICATIVE
+    job = pb.Job(trip_distance_metres=metres, trip_duration=Duration(seconds=400))
     rates = (to_rates(tariffs[0], chosen.currency_code) for tariffs in (chosen.fares, chosen.pays))
     price_job(job, *rates, chosen, Surge(percent=50))
     assert job.fare.total.minor_units == fare == sum(line.minor_units for line in job.fare.lines)
@@ -35,42 +33,42 @@ def test_a_discount_ends_at_the_minimum_fare_and_says_so(metres, fare, rule) -> 
 @pytest.mark.parametrize(("metres", "cents"), [(1003, 125), (1004, 126), (1012, 127)])
 def test_the_distance_fare_rounds_half_a_cent_up(metres: int, cents: int) -> None:
     # At 125 cents per kilometre, these distances cost 125.375, 125.5 and 126.5 cents.
-    job = job_pb.Job(trip_distance_metres=metres)
-    rates = to_rates(Tariff(per_km=125), "USD")
+    job = pb.Job(trip_distance_metres=metres)
+    rates = to_rates(pb.Tariff(per_km=125), "USD")
 
-    price_job(job, rates, rates, Policy(), Surge(percent=100))
+    price_job(job, rates, rates, pb.Policy(), Surge(percent=100))
 
     assert job.fare.total.minor_units == job.pay.total.minor_units == cents
 
 
-def build_price(**amounts: int) -> Price:
+def build_price(**amounts: int) -> pb.Price:
     """Return a price with a line of each kind that is named."""
     lines = [{"kind": f"PRICE_LINE_KIND_{kind.upper()}", "minor_units": amount} for kind, amount in amounts.items()]
-    return Price(lines=lines, total={"minor_units": sum(amounts.values())})
+    return pb.Price(lines=lines, total={"minor_units": sum(amounts.values())})
 
 
 def test_the_platform_alone_bears_a_discount() -> None:
-    job = job_pb.Job()
-    fare = to_rates(Tariff(base=1000), "USD")
-    pay = to_rates(Tariff(base=700), "USD")
+    job = pb.Job()
+    fare = to_rates(pb.Tariff(base=1000), "USD")
+    pay = to_rates(pb.Tariff(base=700), "USD")
 
-    price_job(job, fare, pay, Policy(), Surge(percent=80))
+    price_job(job, fare, pay, pb.Policy(), Surge(percent=80))
 
     assert (job.fare.total.minor_units, job.pay.total.minor_units) == (800, 700)
 
 
 def test_a_stop_that_is_removed_or_that_the_courier_chose_has_no_fee() -> None:
-    between = [{}, {"is_chosen": True}, {"state": job_pb.STOP_STATE_REMOVED}]
-    job = job_pb.Job(stops=[{}, *between, {}])
-    rates = to_rates(Tariff(per_stop=100), "USD")
+    between = [{}, {"is_chosen": True}, {"state": pb.STOP_STATE_REMOVED}]
+    job = pb.Job(stops=[{}, *between, {}])
+    rates = to_rates(pb.Tariff(per_stop=100), "USD")
 
-    price_job(job, rates, rates, Policy(), Surge(percent=100))
+    price_job(job, rates, rates, pb.Policy(), Surge(percent=100))
 
     assert job.fare.total.minor_units == job.pay.total.minor_units == 100
 
 
 def test_each_line_of_a_served_part_follows_its_own_share() -> None:
-    job = job_pb.Job(trip_distance_metres=4000, trip_duration=Duration(seconds=600))
+    job = pb.Job(trip_distance_metres=4000, trip_duration=Duration(seconds=600))
     fare = build_price(base=200, distance=400, zone=120, urgency=80, time=200, surge=-100, waiting=70)
 
     lines = prorate(fare, job, Served(metres=1000, seconds=300, stops=1))
@@ -80,7 +78,7 @@ def test_each_line_of_a_served_part_follows_its_own_share() -> None:
 
 
 def test_a_served_part_never_costs_more_than_the_whole() -> None:
-    job = job_pb.Job(trip_distance_metres=4000)
+    job = pb.Job(trip_distance_metres=4000)
     (line,) = prorate(build_price(distance=400), job, Served(metres=5000, seconds=0, stops=1))
     assert line.minor_units == 400
 
@@ -94,5 +92,5 @@ def test_a_price_below_the_tariff_moves_towards_it_by_at_most_the_change(by_tari
 
 def test_a_nearer_pickup_takes_back_only_what_a_detour_has_added() -> None:
     pay = build_price(base=500, moved_pickup=100)
-    add_detour(pay, to_rates(Tariff(per_km=100), "USD"), -3000, 0)
+    add_detour(pay, to_rates(pb.Tariff(per_km=100), "USD"), -3000, 0)
     assert pay.total.minor_units == 500

@@ -8,22 +8,19 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1 import pb
 from tests.support.floors import shift_floor, with_fixed_rates
 from tests.support.kit import MarketHarness
 
 AFTER_A_PERIOD_S = 15 * 86_400
 
 
-def publish(harness: MarketHarness, chosen: policy_pb.Policy) -> None:
+def publish(harness: MarketHarness, chosen: pb.Policy) -> None:
     chosen.ClearField("notice_period")
-    harness.do(Command(SetPolicyRequest(policy=chosen, operator_id="olu")))
+    harness.do(Command(pb.SetPolicyRequest(policy=chosen, operator_id="olu")))
 
 
-def guaranteed(per_online_hour: int) -> policy_pb.Policy:
+def guaranteed(per_online_hour: int) -> pb.Policy:
     chosen = policy.load("plain")
     chosen.floors.append(shift_floor(per_online_hour))
     return chosen
@@ -39,7 +36,7 @@ def test_a_new_policy_can_raise_the_guarantee_of_a_shift_and_not_lower_it(after,
     if is_restored:
         harness.market = Market.restore(harness.market.snapshot())
     harness.wait(3600)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     assert queries.courier(harness.market, "bo").shift_pay_minor_units == pay
     publish(harness, guaranteed(after))
     assert not harness.market.snapshot().earlier_policies
@@ -51,11 +48,11 @@ def test_a_guarantee_that_was_raised_during_a_shift_stays() -> None:
     publish(harness, guaranteed(3000))
     harness.wait(8 * 3600)
     publish(harness, guaranteed(1000))
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     assert queries.courier(harness.market, "bo").shift_pay_minor_units == 24_000
 
 
-def with_wage(per_hour: int) -> policy_pb.Policy:
+def with_wage(per_hour: int) -> pb.Policy:
     chosen = with_fixed_rates("prop22")
     for tariff in chosen.pays:
         tariff.base = 100
@@ -68,13 +65,13 @@ def with_wage(per_hour: int) -> policy_pb.Policy:
     return chosen
 
 
-def with_both(per_hour: int) -> policy_pb.Policy:
+def with_both(per_hour: int) -> pb.Policy:
     chosen = with_wage(per_hour)
     chosen.floors.append(shift_floor(per_hour))
     return chosen
 
 
-def settled(harness: MarketHarness) -> list[events_pb.PeriodSettled]:
+def settled(harness: MarketHarness) -> list[pb.PeriodSettled]:
     return [event.period_settled for event in harness.log if event.HasField("period_settled")]
 
 
@@ -104,7 +101,7 @@ def test_a_guarantee_that_was_raised_during_a_pay_period_stays() -> None:
     assert period.top_up.minor_units == 2400 - period.earned_minor_units
 
 
-def upgraded(log: list[events_pb.Event], source: str) -> MarketHarness:
+def upgraded(log: list[pb.Event], source: str) -> MarketHarness:
     """Return the market after an upgrade: from a log, or a snapshot, whose policies an earlier version published.
 
     In that version, each new policy replaced the guarantees of all shifts and pay periods.
@@ -159,7 +156,7 @@ def test_the_guarantees_at_an_upgrade_stay(source) -> None:
     harness = upgraded(before.log, source)
     publish(harness, with_both(1000))
     publish(harness, policy.load("plain"))
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     assert queries.courier(harness.market, "bo").shift_pay_minor_units == 2000
     harness.wait(AFTER_A_PERIOD_S)
     (period,) = settled(harness)

@@ -18,8 +18,7 @@ from dispatcher.market import Market
 from dispatcher.policy.statutes import statutes
 from dispatcher.pricing import floors
 from dispatcher.pricing.terms import pays_driving
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1 import pb
 from tests.support.floors import complete_new_rates
 from tests.support.kit import MarketHarness
 
@@ -45,7 +44,7 @@ def test_three_miles_in_twenty_minutes_have_the_latest_rates_of_their_day(text: 
     assert floors.get_terms_on(floor, day).compute_due(1200 * SECOND, 4828) == due
 
 
-def adopt(name: str) -> policy_pb.Policy:
+def adopt(name: str) -> pb.Policy:
     law = statutes()[name]
     chosen = policy.load("plain")
     chosen.currency_code = law.currency_code
@@ -94,7 +93,7 @@ def test_each_calendar_month_pays_its_time_online_at_its_own_rate_also_after_a_r
         for _ in range(hours):
             harness.wait(3600)
             harness.market = Market.restore(harness.market.snapshot())
-        harness.do(Command(GoOfflineRequest(courier_id="bo")))
+        harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
         harness.wait(3600)
     harness.wait(70 * 86_400)
     assert top_ups(harness) == [2000, 2400]

@@ -17,20 +17,15 @@ from dispatcher.languages.reasons import format_record_reason
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market
 from dispatcher.pricing.tariffs import fill_price, to_rates
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_pb2 import Job
-from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
-from gig.v1.operations_service_pb2 import SetClientTariffRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest, SetZonesRequest
-from gig.v1.policy_pb2 import Policy, Tariff
+from gig.v1 import pb
 from tests.support.kit import HERE, START, MarketHarness, north, spec
 from tests.support.market.scheduling import at, created, jobs
 from tests.support.zones import collection, square
 
-DELIVERY = types_pb.JOB_KIND_DELIVERY
+DELIVERY = pb.JOB_KIND_DELIVERY
 CITY = square(HERE[1] - 1, HERE[0] - 1, 2, name="city")
 ZONES = collection(CITY, square(HERE[1] - 0.1, north(3000)[0], 0.2, name="hills"))
-FARE = Tariff(
+FARE = pb.Tariff(
     kind=DELIVERY,
     base=500,
     zone_prices=[{"from_zone": "city", "to_zone": "hills", "amount": 300}, {"from_zone": "hills", "amount": 100}],
@@ -42,10 +37,10 @@ FARE = Tariff(
     urgent=400,
     urgent_within={"seconds": 3600},
 )
-PAY = Tariff(kind=DELIVERY, base=300, per_parcel=20, urgent=100, urgent_within={"seconds": 5400})
+PAY = pb.Tariff(kind=DELIVERY, base=300, per_parcel=20, urgent=100, urgent_within={"seconds": 5400})
 
 
-def priced_policy() -> Policy:
+def priced_policy() -> pb.Policy:
     chosen = policy.load("plain")
     chosen.fares[1].CopyFrom(FARE)
     chosen.pays[1].CopyFrom(PAY)
@@ -59,9 +54,9 @@ def order(metres: int = 1000, parcels: int = 1, grams: int = 0, minutes: int | N
     return {"kind": DELIVERY, "dropoff": north(metres), "load": load, "dropoff_before": deadline}
 
 
-def edited(harness: MarketHarness, fields: dict[str, Any]) -> Job:
-    harness.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", spec=spec(**fields))))
-    harness.do(Command(ChangeJobRequest(client_id="ann", job_id="job", change_id=harness.job().change.change_id)))
+def edited(harness: MarketHarness, fields: dict[str, Any]) -> pb.Job:
+    harness.do(Command(pb.QuoteChangeRequest(client_id="ann", job_id="job", spec=spec(**fields))))
+    harness.do(Command(pb.ChangeJobRequest(client_id="ann", job_id="job", change_id=harness.job().change.change_id)))
     return harness.job()
 
 
@@ -76,7 +71,7 @@ def test_each_surcharge_is_an_explained_line_and_reaches_the_ledger() -> None:
         ("85 kg extra × $0.10/kg (5 kg included)", 850),
         ("urgent: due within 1 h", 400),
     ]
-    harness.online(vehicle_type=types_pb.VEHICLE_TYPE_VAN)
+    harness.online(vehicle_type=pb.VEHICLE_TYPE_VAN)
     harness.round()
     harness.answer(harness.job().offer_id)
     for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
@@ -88,7 +83,7 @@ def test_each_surcharge_is_an_explained_line_and_reaches_the_ledger() -> None:
 
 def test_a_return_keeps_the_surcharges_and_charges_none_twice() -> None:
     harness = MarketHarness(priced_policy(), ZONES)
-    harness.online(vehicle_type=types_pb.VEHICLE_TYPE_VAN)
+    harness.online(vehicle_type=pb.VEHICLE_TYPE_VAN)
     lines = list(harness.place(**order(4500, 12, 90_000, 60)).fare.lines)
     harness.round()
     harness.answer(harness.job().offer_id)
@@ -114,7 +109,9 @@ ORDERS = st.tuples(
 def test_an_edited_job_costs_and_pays_the_same_as_a_new_one(orders: list[tuple], is_own: bool) -> None:
     harness = MarketHarness(None if is_own else priced_policy(), ZONES)
     if is_own:
-        harness.do(Command(SetClientTariffRequest(operator_id="olu", reason="agreed", client_id="ann", fares=[FARE])))
+        harness.do(
+            Command(pb.SetClientTariffRequest(operator_id="olu", reason="agreed", client_id="ann", fares=[FARE]))
+        )
     harness.place(**order(*orders[0]))
     harness.market = Market.restore(harness.market.snapshot())
     for values in orders[1:]:
@@ -133,24 +130,24 @@ def test_an_earlier_deadline_makes_a_job_urgent_but_the_passing_of_time_does_not
 
 
 def test_a_clients_tariff_cannot_give_two_prices_for_one_distance() -> None:
-    request = SetClientTariffRequest(operator_id="olu", reason="agreed", client_id="ann", fares=[FARE])
+    request = pb.SetClientTariffRequest(operator_id="olu", reason="agreed", client_id="ann", fares=[FARE])
     request.fares[0].distance_bands.add(from_metres=2000, amount=1)
     with pytest.raises(InvalidField, match=r"fares\[0\].distance_bands\[2\].*same from_metres"):
         MarketHarness(zones=ZONES).do(Command(request))
 
 
 def test_a_tariff_names_only_zones_that_exist_and_they_stay() -> None:
-    own = Command(SetClientTariffRequest(operator_id="olu", reason="agreed", client_id="ann", fares=[FARE]))
+    own = Command(pb.SetClientTariffRequest(operator_id="olu", reason="agreed", client_id="ann", fares=[FARE]))
     unknown = r"fares\[\d\].zone_prices\[0\].to_zone.*hills"
     with pytest.raises(InvalidField, match=unknown):
         MarketHarness(priced_policy(), collection(CITY))
-    for command in own, Command(SetPolicyRequest(operator_id="olu", policy=priced_policy())):
+    for command in own, Command(pb.SetPolicyRequest(operator_id="olu", policy=priced_policy())):
         with pytest.raises(InvalidField, match=unknown):
             MarketHarness(zones=collection(CITY)).do(command)
         harness = MarketHarness(zones=ZONES)
         harness.do(command)
         with pytest.raises(InvalidField, match="has a price for the zone 'hills'"):
-            harness.do(Command(SetZonesRequest(operator_id="olu", geojson=collection(CITY))))
+            harness.do(Command(pb.SetZonesRequest(operator_id="olu", geojson=collection(CITY))))
 
 
 def test_the_notice_names_the_surcharges_in_pay_and_no_surge_where_there_is_none() -> None:
@@ -165,4 +162,4 @@ def test_the_notice_names_the_surcharges_in_pay_and_no_surge_where_there_is_none
 
 @pytest.mark.parametrize(("metres", "total"), [(1999, 500), (2000, 600), (3999, 600), (4000, 750)])
 def test_a_distance_band_applies_from_its_first_metre(metres: int, total: int) -> None:
-    assert fill_price(types_pb.Price(), to_rates(FARE, "USD"), metres, 0) == total
+    assert fill_price(pb.Price(), to_rates(FARE, "USD"), metres, 0) == total

@@ -21,10 +21,7 @@ from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market, queries
 from dispatcher.pricing.prices import Surge, price_job
 from dispatcher.pricing.tariffs import Shipment, build_surcharge_lines, to_rates
-from gig.v1.job_pb2 import Job
-from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
-from gig.v1.operations_service_pb2 import SetClientTariffRequest
-from gig.v1.policy_pb2 import Policy, Tariff
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, north, spec
 from tests.support.zones import collection, square
 
@@ -36,7 +33,7 @@ PAYS = [NIGHT | {"base": 700, "waiting_per_minute": 40}, RIDE | {"base": 400, "w
 PARIS = "Europe/Paris"
 
 
-def with_tariffs(fares: list[Row], pays: list[Row], zone: str = PARIS) -> Policy:
+def with_tariffs(fares: list[Row], pays: list[Row], zone: str = PARIS) -> pb.Policy:
     changes = {"fares": fares, "pays": pays, "time_zone": zone, "remove": ["surge"]}
     return policy.apply_changes(policy.load("plain"), changes)
 
@@ -54,8 +51,8 @@ def totals(harness: MarketHarness) -> tuple[int, int]:
 
 
 def change(harness: MarketHarness, **more: object) -> None:
-    harness.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", spec=spec(**more))))
-    harness.do(Command(ChangeJobRequest(client_id="ann", job_id="job", change_id=harness.job().change.change_id)))
+    harness.do(Command(pb.QuoteChangeRequest(client_id="ann", job_id="job", spec=spec(**more))))
+    harness.do(Command(pb.ChangeJobRequest(client_id="ann", job_id="job", change_id=harness.job().change.change_id)))
 
 
 # The clocks of Paris go forward on 28 March 2027, and those of Lord Howe go back half an hour on 4 April.
@@ -135,7 +132,7 @@ def test_a_new_pickup_time_brings_its_tariffs() -> None:
 def test_a_clients_own_tariffs_have_their_own_hours_and_the_explanation_names_the_one_that_applies() -> None:
     harness = MarketHarness(with_tariffs([RIDE | {"base": 100}], [RIDE | {"base": 80}]))
     harness.now = in_paris(23, 0)
-    harness.do(Command(SetClientTariffRequest(operator_id="olu", reason="contract", client_id="ann", fares=FARES)))
+    harness.do(Command(pb.SetClientTariffRequest(operator_id="olu", reason="contract", client_id="ann", fares=FARES)))
     job = harness.place()
     assert totals(harness) == (900, 80)
     decision = explain(harness.log[-1], job.price_decision_id, "ann", queries.policy(harness.market))
@@ -190,11 +187,11 @@ def test_a_flat_fare_is_one_line_in_its_direction_and_the_courier_is_paid_as_usu
 
 
 def test_a_flat_fare_has_no_surge() -> None:
-    tariff = Tariff(base=300, zone_prices=[{"amount": 1500, "flat": True}])
+    tariff = pb.Tariff(base=300, zone_prices=[{"amount": 1500, "flat": True}])
     lines = build_surcharge_lines(tariff, "USD", Shipment((), (), 0, 0), urgent=False)
-    job = Job()
+    job = pb.Job()
     price_job(
-        job, to_rates(tariff, "USD"), to_rates(Tariff(base=400), "USD"), Policy(), Surge(percent=200), (lines, ())
+        job, to_rates(tariff, "USD"), to_rates(pb.Tariff(base=400), "USD"), pb.Policy(), Surge(percent=200), (lines, ())
     )
     assert (job.fare.total.minor_units, job.pay.total.minor_units, job.HasField("surge")) == (1500, 400, False)
 

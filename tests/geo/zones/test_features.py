@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from geo.zones.documents import MAX_BYTES, MAX_LISTED_VIOLATIONS, ZoneError, read_document
 from geo.zones.geojson import zones_from_geojson, zones_from_log
-from gig.v1.types_pb2 import VEHICLE_TYPE_BICYCLE, VEHICLE_TYPE_CARGO_BIKE
+from gig.v1 import pb
 from tests.support.zones import CITY, STATION, collection, square
 
 POLYGON = CITY["geometry"]
@@ -152,7 +152,7 @@ def test_a_byte_order_mark_is_ignored(tmp_path: Path) -> None:
     assert zones_from_log(zones.document).at(5, 5)
 
 
-@pytest.mark.parametrize(("name", "others"), [("bicycle", 1 << VEHICLE_TYPE_BICYCLE), ("cargo_bike", 0)])
+@pytest.mark.parametrize(("name", "others"), [("bicycle", 1 << pb.VEHICLE_TYPE_BICYCLE), ("cargo_bike", 0)])
 def test_a_zone_bars_cargo_bikes_alone_or_with_bicycles(name: str, others: int) -> None:
     (zone,) = zones_from_geojson(collection(square(1, 1, 1, rule="no_entry", vehicles=[name]))).zones
-    assert zone.vehicles == 1 << VEHICLE_TYPE_CARGO_BIKE | others
+    assert zone.vehicles == 1 << pb.VEHICLE_TYPE_CARGO_BIKE | others

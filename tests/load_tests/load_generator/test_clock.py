@@ -11,15 +11,15 @@ from hypothesis import strategies as st
 from dispatcher import policy
 from dispatcher.core.times import SECOND, duration_us, timestamp
 from dispatcher.policy.defaults import without_client_limits
-from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pb
 from load_tests.load_generator.people.clock import MarketClock, PacedClock, adapt_policy_to_speed
 from services.runtime.clock import SharedClock
 from tests.support.kit import START
 
 
-def view_at(seconds: int) -> oversight_pb.MarketView:
+def view_at(seconds: int) -> pb.MarketView:
     """Return the view of a market whose clock stands still, so that the test does not depend on its own speed."""
-    return oversight_pb.MarketView(time=timestamp(START + seconds * SECOND), clock_speed=0)
+    return pb.MarketView(time=timestamp(START + seconds * SECOND), clock_speed=0)
 
 
 @given(st.lists(st.integers(0, 3600), min_size=1))

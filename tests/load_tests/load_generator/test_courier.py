@@ -17,10 +17,7 @@ from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import queries
 from gig.client import AsyncRiderClient, Job, Server, ride
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1.policy_pb2 import STANDING_LEVEL_RESTRICTED
+from gig.v1 import pb
 from load_tests.cities.city import GeneratedCity
 from load_tests.load_generator.people.clients import Clients
 from load_tests.load_generator.people.clock import MarketClock
@@ -55,7 +52,7 @@ async def rider(market: HandMarket) -> AsyncIterator[AsyncRiderClient]:
 async def run(market: HandMarket) -> AsyncIterator[RunContext]:
     """Return a run with one courier, who is online at HERE."""
     rng = np.random.default_rng(1)
-    clock = MarketClock(oversight_pb.MarketView(time=timestamp(market.clock.now()), clock_speed=1))
+    clock = MarketClock(pb.MarketView(time=timestamp(market.clock.now()), clock_speed=1))
     population = Population(settings.load("fixed"), 1, policy.parse(POLICY, "test"))
     run = RunContext(wallet=WALLET, clock=clock, city=GeneratedCity(rng, HERE), population=population)
     channel = grpc.aio.insecure_channel(f"127.0.0.1:{market.port}")
@@ -78,9 +75,9 @@ async def until(rider: AsyncRiderClient, job: Job, holds: Callable[[Job], bool])
 async def test_a_courier_turns_round_for_a_changed_job_that_the_run_has_not_ordered(market, rider, run) -> None:
     job = await rider.place(ride(HERE, FAR))
     await market.round()
-    await until(rider, job, lambda job: job.state == job_pb.JOB_STATE_PICKED_UP)
+    await until(rider, job, lambda job: job.state == pb.JOB_STATE_PICKED_UP)
     await rider.change(await rider.quote_change(job, dropoff=(40.75001, -73.98)))
-    await until(rider, job, lambda job: job.state == job_pb.JOB_STATE_COMPLETED)
+    await until(rider, job, lambda job: job.state == pb.JOB_STATE_COMPLETED)
     assert not run.tally.refusals
 
 
@@ -88,35 +85,35 @@ async def test_a_courier_reserves_and_confirms_a_scheduled_job(market, rider, ru
     tomorrow = datetime.fromtimestamp(market.clock.now() / SECOND, UTC) + timedelta(days=1)
     job = await rider.place(ride(HERE, FAR, pickup_after=tomorrow))
     await market.pass_(1)
-    await until(rider, job, lambda job: job.reservation.state == job_pb.RESERVATION_STATE_AGREED)
+    await until(rider, job, lambda job: job.reservation.state == pb.RESERVATION_STATE_AGREED)
     await market.pass_(23 * 3600)
-    await until(rider, job, lambda job: job.reservation.state == job_pb.RESERVATION_STATE_CONFIRMED)
+    await until(rider, job, lambda job: job.reservation.state == pb.RESERVATION_STATE_CONFIRMED)
     assert not run.tally.refusals
 
 
 async def test_a_courier_gives_up_a_job_whose_step_the_market_refuses(market, rider, run) -> None:
     spec = ride(HERE, (40.75001, -73.98))
-    spec.proof = job_pb.PROOF_KIND_CODE
+    spec.proof = pb.PROOF_KIND_CODE
     job = await rider.place(spec)
     await market.round()
-    await until(rider, job, lambda job: job.state == job_pb.JOB_STATE_FAILED)
+    await until(rider, job, lambda job: job.state == pb.JOB_STATE_FAILED)
     assert run.tally.refusals.total() == 1
 
 
 async def test_a_late_answer_is_a_problem_and_one_to_a_withdrawn_offer_is_not(run) -> None:
-    answer = courier_pb.ConnectRequest(answer=courier_pb.OfferAnswer())
+    answer = pb.ConnectRequest(answer=pb.OfferAnswer())
     for error in (WrongState("OFFER_WITHDRAWN", "withdrawn"), WrongState("OFFER_TIMED_OUT", "late")):
-        StreamRecord(run, "bo").add_refusal(answer, courier_pb.Refusal(status=to_status(error)))
+        StreamRecord(run, "bo").add_refusal(answer, pb.Refusal(status=to_status(error)))
     assert run.tally.refusals == {("offer answer", "late"): 1}
 
 
 async def test_it_is_no_problem_that_a_restricted_courier_cannot_go_online(run) -> None:
     harness = MarketHarness()
     harness.assign()
-    harness.do(Command(oversight_pb.OpenReviewRequest(operator_id="olu", subject_id="bo", statement="a complaint")))
-    decide(harness, next(iter(queries.reviews(harness.market))), level=STANDING_LEVEL_RESTRICTED)
+    harness.do(Command(pb.OpenReviewRequest(operator_id="olu", subject_id="bo", statement="a complaint")))
+    decide(harness, next(iter(queries.reviews(harness.market))), level=pb.STANDING_LEVEL_RESTRICTED)
     with pytest.raises(WrongState, match="restricted") as refused:
         harness.online("bo")
-    online = courier_pb.ConnectRequest(go_online=courier_pb.GoOnline())
-    StreamRecord(run, "bo").add_refusal(online, courier_pb.Refusal(status=to_status(refused.value)))
+    online = pb.ConnectRequest(go_online=pb.GoOnline())
+    StreamRecord(run, "bo").add_refusal(online, pb.Refusal(status=to_status(refused.value)))
     assert not run.tally.refusals

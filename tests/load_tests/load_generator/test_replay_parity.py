@@ -12,7 +12,7 @@ import pytest
 
 from dispatcher import policy as policies
 from dispatcher.core.times import SECOND, timestamp_us
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from load_tests.cities.city import Leg
 from load_tests.load_generator.people.clock import MarketClock
 from load_tests.load_generator.people.scenario import LoadScenario
@@ -91,7 +91,7 @@ def build_islands(folder: Path, is_served: bool) -> Trace:
     return replace(read_trace(folder / "day.csv"), stops=build_table_from_rows(STOPS, stops))
 
 
-def list_choices(events: list[events_pb.Event], pace: float) -> Iterator[tuple]:
+def list_choices(events: list[pb.Event], pace: float) -> Iterator[tuple]:
     """Yield what people did, without the market's ids. Times are in the trace's microseconds since the order."""
     clients = {}
     for event in events:
@@ -115,7 +115,7 @@ def list_choices(events: list[events_pb.Event], pace: float) -> Iterator[tuple]:
             yield kind, body.job.client_id, body.job.money.tip_minor_units
 
 
-def list_waits_s(events: list[events_pb.Event]) -> Iterator[float]:
+def list_waits_s(events: list[pb.Event]) -> Iterator[float]:
     """Yield how long people of a replay took to answer, to board, and to give up."""
     made_us = {}
     for event in events:

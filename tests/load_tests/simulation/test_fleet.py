@@ -14,8 +14,7 @@ from dispatcher.core.times import MINUTE_US, SECOND
 from dispatcher.market import Market
 from dispatcher.measures import Measures
 from geo.travel.models import StraightLine
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.events_pb2 import Event
+from gig.v1 import pb
 from load_tests.simulation.behaviour import settings
 from load_tests.simulation.replay.roster import Roster, Trips, find_chains, infer_roster
 from load_tests.simulation.replay.scenario import prepare_scenario
@@ -56,7 +55,7 @@ def test_one_vehicle_can_drive_each_chain_within_the_limits() -> None:
 @pytest.mark.parametrize(("persons", "vans"), [(4, 0), (5, 1), (6, 1)])
 def test_only_the_shift_of_a_large_party_is_driven_in_a_van(persons: int, vans: int) -> None:
     trips = replace(random_trips(50), persons=np.r_[np.ones(49, np.int64), persons])
-    assert infer_roster(settings.Chains(), trips, TRAVEL).vehicles.count(types_pb.VEHICLE_TYPE_VAN) == vans
+    assert infer_roster(settings.Chains(), trips, TRAVEL).vehicles.count(pb.VEHICLE_TYPE_VAN) == vans
 
 
 def test_an_inferred_fleet_serves_remote_requests_and_large_parties(tmp_path: Path) -> None:
@@ -95,11 +94,11 @@ def test_a_courier_who_returns_stops_at_the_end_of_the_shift(tmp_path: Path) -> 
     trace = trace_of(tmp_path, "10:00Z,50,8,50.06,8,1", "10:40Z,51,8,51.01,8,1", "10:48Z,52,8,52.01,8,1")
     text = 'name = "x"\n[couriers]\nshifts.chains = {margin_minutes = 10.0}\nidle.model = "return"'
     scenario = prepare_scenario(trace, policy.load("plain"), settings.parse(text, "x"), 1)
-    events = list[Event]()
+    events = list[pb.Event]()
     TraceReplay(Market.new(), scenario, events.extend).run(ignore_progress)
     shift_end = next(row for row, event in enumerate(events) if event.courier_offline.courier_id == "courier-1")
 
-    def metres(log: list[Event]) -> float:
+    def metres(log: list[pb.Event]) -> float:
         measures = Measures()
         for event in log:
             measures.apply(event)
@@ -120,7 +119,7 @@ def test_a_pause_after_futile_rounds_saves_rounds_but_not_once_a_courier_is_free
         offline_us=[start_us + 240 * MINUTE_US] * 2,
         latitude=[50.0, 50.0],
         longitude=[8.0, 8.0],
-        vehicles=[types_pb.VEHICLE_TYPE_CAR, types_pb.VEHICLE_TYPE_BICYCLE],
+        vehicles=[pb.VEHICLE_TYPE_CAR, pb.VEHICLE_TYPE_BICYCLE],
     )
     scenario = replace(scenario, day=replace(scenario.day, roster=roster))
     record, every_round = replay_day(scenario)

@@ -16,7 +16,7 @@ from dispatcher.core.times import timestamp_us
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.log.files import LogFileError, read_log
 from dispatcher.market import Market, queries
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from load_tests.simulation.instances.mdrp import (
     ASSIGNMENTS,
     COURIERS,
@@ -201,7 +201,7 @@ def solved_feasibly(folder: Path, out: Path) -> dict:
     return summary
 
 
-def expected_pay(instance: Instance, events: list[events_pb.Event]) -> dict[str, int]:
+def expected_pay(instance: Instance, events: list[pb.Event]) -> dict[str, int]:
     """Return each courier's pay by definition: the larger of the pay for all orders and the guarantee for the shift."""
     delivered = Counter(event.job_completed.courier_id for event in events if event.HasField("job_completed"))
     parameters = instance.parameters

@@ -20,7 +20,7 @@ from dispatcher.measures.catalogue.monetisation.courier_time import unpaid_time,
 from dispatcher.measures.catalogue.monetisation.deadhead import deadhead
 from dispatcher.measures.records.couriers import AT_PICKUP, EN_ROUTE, ON_JOB, WAITING
 from dispatcher.measures.report import compute_reading
-from gig.v1.courier_service_pb2 import PROGRESS_STEP_COMPLETED
+from gig.v1 import pb
 from load_tests.simulation.behaviour import settings
 from load_tests.simulation.replay.idle_time import SimulatedCourier
 from load_tests.simulation.replay.outcome import Record
@@ -34,7 +34,7 @@ from tests.support.measures.diary import Diary
 PRESETS = sorted(path.stem for path in (Path(policies.__file__).parent / "presets").glob("*.toml"))
 # The others hold the rules of benchmark instances.
 SERVED = [name for name in PRESETS if not name.startswith(("mdrp", "cargo"))]
-DIARY_PHASES = {ARRIVED: "P2w", PICKED_UP: "P3", PROGRESS_STEP_COMPLETED: "P1"}
+DIARY_PHASES = {ARRIVED: "P2w", PICKED_UP: "P3", pb.PROGRESS_STEP_COMPLETED: "P1"}
 
 
 class Watched(TraceReplay):

@@ -19,7 +19,7 @@ from dispatcher.market import Market, queries
 from geo.travel.models import Profile
 from geo.travel.roads.model import Roads
 from geo.travel.roads.table import RoadTable
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from load_tests.experiments.design import Experiment, Variant, plan_runs
 from load_tests.simulation.behaviour import settings
 from load_tests.simulation.replay.scenario import prepare_scenario
@@ -82,7 +82,7 @@ def test_simulated_cyclists_need_the_times_of_their_own_profile(tmp_path) -> Non
     field = DAY.shifts.schema.field(column)
     shifts = DAY.shifts.set_column(column, field, pa.array(["bicycle"] * DAY.shifts.num_rows, field.type))
     chosen = policies.load("plain")
-    next(row for row in chosen.capacities if row.vehicle_type == types_pb.VEHICLE_TYPE_BICYCLE).capacity.persons = 4
+    next(row for row in chosen.capacities if row.vehicle_type == pb.VEHICLE_TYPE_BICYCLE).capacity.persons = 4
     scenario = prepare_scenario(replace(DAY, shifts=shifts), chosen, settings.load("fixed"), 1, roads=roads)
     market = Market.new(Roads(roads))
     TraceReplay(market, scenario, lambda _events: None).run()

@@ -22,8 +22,7 @@ from dispatcher.pricing.plugins import PricingProblem, tariff_prices
 from dispatcher.pricing.prices import PLUGIN, Served, prorate_fare, sum_surge
 from dispatcher.pricing.tariffs import MAX_JOB_AMOUNT
 from geo.units import Point
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from load_tests.simulation.behaviour import settings
 from load_tests.simulation.replay.practices import load_plugins
 from load_tests.simulation.replay.scenario import prepare_scenario
@@ -43,11 +42,11 @@ def rush(size: Size) -> Trace:
     return generate_day(size(30, 80), size(10, 20), seed=5, hours=size((17, 18), (17, 19)))
 
 
-def log_of(rush: Trace, policy: str, behaviour: str = "lively", **plugins: Any) -> list[events_pb.Event]:
+def log_of(rush: Trace, policy: str, behaviour: str = "lively", **plugins: Any) -> list[pb.Event]:
     return replayed(rush, policies.load(policy), settings.load(behaviour), plugins=load_plugins(**plugins))[0]
 
 
-def bodies(events: list[events_pb.Event], kind: str) -> list[Any]:
+def bodies(events: list[pb.Event], kind: str) -> list[Any]:
     return [getattr(event, kind) for event in events if event.HasField(kind)]
 
 
@@ -55,7 +54,7 @@ def harness_with(**plugins: Any) -> MarketHarness:
     return MarketHarness(plugins=load_plugins(**plugins))
 
 
-def tick(harness: MarketHarness) -> list[events_pb.Event]:
+def tick(harness: MarketHarness) -> list[pb.Event]:
     harness.now += 60 * SECOND
     return harness.take(harness.market.tick_surge(PositionDelta.none(), harness.now))
 
@@ -165,7 +164,7 @@ def to_the_north(problem: AdviceProblem) -> list[tuple[int, Point]]:
 def test_couriers_follow_some_advice_under_the_default_policy(rush: Trace, behaviour: str) -> None:
     events = log_of(rush, "plain", behaviour, advice=to_the_north)
     outcomes = {closed.outcome for closed in bodies(events, "nudge_closed")}
-    assert outcomes >= {courier_pb.NUDGE_OUTCOME_FOLLOWED, courier_pb.NUDGE_OUTCOME_NOT_FOLLOWED}
+    assert outcomes >= {pb.NUDGE_OUTCOME_FOLLOWED, pb.NUDGE_OUTCOME_NOT_FOLLOWED}
     assert list(violations(events)) == []
 
 

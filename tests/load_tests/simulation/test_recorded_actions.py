@@ -15,7 +15,7 @@ from dispatcher.core.times import SECOND
 from dispatcher.log.files import open_log, write_event
 from dispatcher.market import Market
 from dispatcher.measures.report import compute_reading
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from load_tests.simulation import busy_market
 from load_tests.simulation.behaviour import settings
 from load_tests.simulation.replay.outcome import Record, evaluate_measures
@@ -34,14 +34,14 @@ FIRST_US = round(FIRST["request_time"].timestamp() * SECOND)
 ENDS = {name: value for name, value in FIRST.items() if name.endswith("itude")}
 
 
-def written(events: list[events_pb.Event], path: Path) -> Path:
+def written(events: list[pb.Event], path: Path) -> Path:
     with open_log(path, "wb") as file:
         for event in events:
             write_event(file, event)
     return path
 
 
-def replay_of(trace: Trace, policy: str = "plain") -> tuple[list[events_pb.Event], Record, dict[str, int]]:
+def replay_of(trace: Trace, policy: str = "plain") -> tuple[list[pb.Event], Record, dict[str, int]]:
     events, record, replay = replayed(trace, policies.load(policy), settings.load("fixed"))
     assert list(violations(events)) == []
     return events, record, replay.refused
@@ -51,12 +51,12 @@ def small_with(*actions: Action) -> Trace:
     return replace(SMALL, actions=build_actions_table(actions))
 
 
-def bodies(events: list[events_pb.Event]) -> Counter[str]:
+def bodies(events: list[pb.Event]) -> Counter[str]:
     return Counter(event.WhichOneof("body") for event in events)
 
 
 @pytest.fixture(scope="module")
-def quarrels() -> list[events_pb.Event]:
+def quarrels() -> list[pb.Event]:
     """The log of a market with many bad ratings, all of them contested."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(busy_market, "STAR_SHARES", (0.5, 0.2, 0.0, 0.0, 0.3))
@@ -65,12 +65,12 @@ def quarrels() -> list[events_pb.Event]:
 
 
 @pytest.fixture(scope="module")
-def quarrels_file(quarrels: list[events_pb.Event], tmp_path_factory: pytest.TempPathFactory) -> Path:
+def quarrels_file(quarrels: list[pb.Event], tmp_path_factory: pytest.TempPathFactory) -> Path:
     return written(quarrels, tmp_path_factory.mktemp("quarrels") / "day.log")
 
 
 def test_measures_of_reviews_have_the_values_of_the_log(
-    quarrels: list[events_pb.Event], quarrels_file: Path, tmp_path: Path
+    quarrels: list[pb.Event], quarrels_file: Path, tmp_path: Path
 ) -> None:
     write_trace(open_trace(quarrels_file), tmp_path / "day")
     events, record, _ = replay_of(read_trace(tmp_path / "day"), "city")

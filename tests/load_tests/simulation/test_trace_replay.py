@@ -15,7 +15,7 @@ import pytest
 from dispatcher import policy as policies
 from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.ledger.ledger_check import check_ledger
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from load_tests.simulation.behaviour import settings
 from load_tests.simulation.instances.mdrp import MdrpSimulation, apply_instance_rules
 from load_tests.simulation.replay.day import prepare
@@ -44,7 +44,7 @@ CASES = [
 
 
 @pytest.fixture(scope="module")
-def city_noon(noon: Trace) -> tuple[list[events_pb.Event], Record, TraceReplay]:
+def city_noon(noon: Trace) -> tuple[list[pb.Event], Record, TraceReplay]:
     """A replay under the policy "city" with the behaviour "lively"."""
     return replayed(noon, policies.load("city"), settings.load("lively"))
 
@@ -136,7 +136,7 @@ def test_travel_times_are_estimated_from_recorded_trips(log_trace: Trace, day: T
     assert np.mean(fitted.speeds_mps) == pytest.approx(assumed.speeds_mps[0], rel=0.02)
 
 
-def test_people_in_the_log_follow_their_models(log: list[events_pb.Event], size: Size) -> None:
+def test_people_in_the_log_follow_their_models(log: list[pb.Event], size: Size) -> None:
     kinds = Counter(event.WhichOneof("body") for event in log)
     reasons = Counter(event.courier_offline.reason for event in log if event.HasField("courier_offline"))
     assert reasons["took a job elsewhere"] > size(0, 5)
@@ -178,7 +178,7 @@ def test_couriers_move_to_surge_zones(noon: Trace) -> None:
     still, _, _ = replayed(noon, policy, settings.load("fixed"))
     lively, _, _ = replayed(noon, policy, behaviour)
 
-    def moves(events: list[events_pb.Event]) -> int:
+    def moves(events: list[pb.Event]) -> int:
         return sum(len(event.round_settled.moved_number_deltas) for event in events if event.HasField("round_settled"))
 
     assert moves(lively) > 1.2 * moves(still)
@@ -271,7 +271,7 @@ def test_drawn_couriers_give_the_busiest_hour_the_configured_utilisation() -> No
 
 
 def test_every_measure_is_reported_with_its_parts(
-    city_noon: tuple[list[events_pb.Event], Record, TraceReplay],
+    city_noon: tuple[list[pb.Event], Record, TraceReplay],
 ) -> None:
     from dispatcher.measures import CATALOGUE
 

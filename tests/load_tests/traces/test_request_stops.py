@@ -12,7 +12,7 @@ import pytest
 from dispatcher import policy as policies
 from dispatcher.core.times import timestamp_us
 from dispatcher.log.files import open_log, read_log
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from load_tests.simulation.behaviour import settings
 from load_tests.simulation.replay.scenario import prepare_scenario
 from load_tests.simulation.replay.trace_replay import replay_day
@@ -54,8 +54,8 @@ def test_a_csv_can_have_a_file_of_stops_which_couriers_make_in_order(tmp_path: P
     (placed,) = [event.job_placed.job for event in events if event.job_placed.job.job_id == "a"]
     assert placed.stops[0].loaded.parcels == 3
     reports = [(event.stop_reported, timestamp_us(event.time)) for event in events if event.HasField("stop_reported")]
-    arrived = courier_pb.PROGRESS_STEP_ARRIVED
-    completed = courier_pb.PROGRESS_STEP_COMPLETED
+    arrived = pb.PROGRESS_STEP_ARRIVED
+    completed = pb.PROGRESS_STEP_COMPLETED
     assert [(one.stop, one.step) for one, _ in reports] == [(1, arrived), (1, completed), (2, arrived), (2, completed)]
     # The first stop opens at 11:00, and takes 2 minutes.
     opens = round(datetime(2026, 5, 1, 11, tzinfo=UTC).timestamp() * 1e6)

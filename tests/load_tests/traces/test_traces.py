@@ -20,7 +20,7 @@ from pyproj import CRS, Transformer
 from typer.testing import CliRunner
 
 from dispatcher.core.times import timestamp_us
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from load_tests.traces.command import trace as trace_app
 from load_tests.traces.describing import describe
 from load_tests.traces.errors import TraceError
@@ -261,7 +261,7 @@ def test_a_shift_that_ends_before_it_begins_is_refused_with_its_row(tmp_path: Pa
         read_trace(path)
 
 
-def test_a_log_gives_requests_with_their_outcomes(log: list[events_pb.Event], log_trace: Trace) -> None:
+def test_a_log_gives_requests_with_their_outcomes(log: list[pb.Event], log_trace: Trace) -> None:
     placed = {event.job_placed.job.job_id: event for event in log if event.HasField("job_placed")}
     completed = {event.job_completed.job_id: event for event in log if event.HasField("job_completed")}
     rows = {row["request_id"]: row for row in log_trace.requests.to_pylist()}
@@ -278,7 +278,7 @@ def test_a_log_gives_requests_with_their_outcomes(log: list[events_pb.Event], lo
         assert row["recorded_pay_minor"] == paid
 
 
-def test_a_log_gives_shifts_and_offers(log: list[events_pb.Event], log_trace: Trace) -> None:
+def test_a_log_gives_shifts_and_offers(log: list[pb.Event], log_trace: Trace) -> None:
     online = sum(event.HasField("courier_online") for event in log)
     answered = [event.offer_answered for event in log if event.HasField("offer_answered")]
     assert log_trace.shifts.num_rows == online

@@ -12,7 +12,7 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
 from gig.client import InvalidRequest, Unavailable, ride
-from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import pb
 from office.addresses import handlers
 from office.addresses.geocoders import Geocoder
 from tests.support.addresses import ALDOSA, BIXES
@@ -72,7 +72,7 @@ async def test_each_geocoder_searches_names_positions_and_locates_orders(rider, 
 
     async with geocoder(kind, respond) as switch.source:
         (found,) = await rider.search_addresses("carrer maj", near=(42.512345, 1.512345))
-        assert (found.kind, found.place.label) == (job_service_pb.ADDRESS_KIND_HOUSE, "Carrer Major 5, AD100 Aldosa")
+        assert (found.kind, found.place.label) == (pb.ADDRESS_KIND_HOUSE, "Carrer Major 5, AD100 Aldosa")
         assert (found.place.position.latitude, found.place.position.longitude) == (42.502, 1.501)
         assert "2345" not in str(asked[0])
         assert await rider.reverse_geocode(ALDOSA) == found

@@ -12,7 +12,7 @@ import pytest
 
 from dispatcher.core.errors import MarketUnavailable
 from gig.client import place
-from gig.v1.job_service_pb2 import ReverseGeocodeRequest
+from gig.v1 import pb
 from office.addresses.ranking import HOUSE, Candidate, find_clear_match, rank_candidates
 from services.local.roads import get_addresses_path
 from services.routing.street_names import split_words
@@ -144,7 +144,7 @@ async def test_a_position_is_named_by_its_house_or_else_its_street(rider) -> Non
     ],
 )
 async def test_a_rounded_position_is_named_by_its_street_or_city_and_never_by_a_house(rider, point, label) -> None:
-    request = ReverseGeocodeRequest(position=place(*point).position, rough=True)
+    request = pb.ReverseGeocodeRequest(position=place(*point).position, rough=True)
     address = (await rider.call(request)).address
     assert (address.place.label, address.area) == (label, label.split(", ")[-1])
 

@@ -12,8 +12,7 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import find_messages
 from dispatcher.core.roles import Role
 from gig.client import AsyncRiderClient, InvalidRequest, Recurrence, Unavailable, ride
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1.types_pb2 import Place
+from gig.v1 import pb
 from office.addresses.geocoders import Geocoder
 from office.addresses.parsing import split_note
 from services.calls.bus import MarketEntry
@@ -32,13 +31,13 @@ HOUSE = "7 Carrer Major"
 HOSPITAL = "hospital vell"
 
 
-def point(place: Place) -> tuple[float, float]:
+def point(place: pb.Place) -> tuple[float, float]:
     return place.position.latitude, place.position.longitude
 
 
 async def test_orders_stops_changes_corrections_and_series_take_addresses(rider, market) -> None:
-    both = Place(position={"latitude": 42.51, "longitude": 1.5}, address="Not on the map")
-    job = await rider.place(ride(HOUSE, Place(address=HOSPITAL, label="Work"), stops=["Hauptstr 12", both]))
+    both = pb.Place(position={"latitude": 42.51, "longitude": 1.5}, address="Not on the map")
+    job = await rider.place(ride(HOUSE, pb.Place(address=HOSPITAL, label="Work"), stops=["Hauptstr 12", both]))
     assert (point(job.stops[0].place), job.stops[0].place.label) == (beside(ALDOSA, 0.2, 2), "Carrer Major 7, Aldosa")
     assert (point(job.stops[-1].place), job.stops[-1].place.label) == (beside(ALDOSA, -4, 4), "Work")
     assert [stop.place.label for stop in job.stops[1:-1]] == ["Hauptstraße 12, Aldosa", "Not on the map"]
@@ -50,7 +49,7 @@ async def test_orders_stops_changes_corrections_and_series_take_addresses(rider,
     daily = Recurrence(rule="FREQ=DAILY", time_zone="UTC")
     series = await rider.create_series(ride(HOUSE, HOSPITAL, pickup_after=first), daily)
     assert series.spec.pickup == job.stops[0].place
-    logged = [place for event in await market.log() for place in find_messages(event, Place)]
+    logged = [place for event in await market.log() for place in find_messages(event, pb.Place)]
     assert logged
     assert all(place.HasField("position") and not place.address for place in logged)
 
@@ -100,8 +99,8 @@ async def test_an_unclear_address_is_refused_with_its_field_and_candidates_that_
 @pytest.mark.parametrize(
     ("place", "field", "reason"),
     [
-        (Place(address="Xyzzy"), "spec.dropoff.address", "ADDRESS_NOT_FOUND"),
-        (Place(label=HOSPITAL), "spec.dropoff.position", "INVALID_FIELD"),
+        (pb.Place(address="Xyzzy"), "spec.dropoff.address", "ADDRESS_NOT_FOUND"),
+        (pb.Place(label=HOSPITAL), "spec.dropoff.position", "INVALID_FIELD"),
     ],
 )
 async def test_a_place_without_a_position_or_a_known_address_is_refused(rider, place, field, reason) -> None:
@@ -139,9 +138,7 @@ def test_each_address_in_an_order_counts_towards_the_limit_of_its_caller() -> No
     limits = Limits(Quotas(), CollectorRegistry())
     charged = []
     limits.charge_calls = lambda _caller, cost=1: charged.append(cost)
-    request = job_service_pb.QuoteJobRequest(
-        request_id="a", client_id="ann", spec=ride(HOUSE, ALDOSA, stops=[HOUSE] * 2)
-    )
+    request = pb.QuoteJobRequest(request_id="a", client_id="ann", spec=ride(HOUSE, ALDOSA, stops=[HOUSE] * 2))
     assert admitted(AdmissionControl(None, limits), "QuoteJob", request).has_addresses
     assert sum(charged) == 1 + 3 * METHOD_TABLE["JobService/SearchAddresses"].serving.extra_cost
 
@@ -151,10 +148,10 @@ def test_of_several_markets_a_position_chooses_one_and_an_address_does_not() -> 
     markets = {"andorra": MarketEntry("andorra", service_area=area), "world": MarketEntry("world")}
     admission = AdmissionControl(None, Limits(Quotas(), CollectorRegistry()))
     near = {"latitude": ALDOSA[0], "longitude": ALDOSA[1]}
-    search = admitted(admission, "SearchAddresses", job_service_pb.SearchAddressesRequest(text=HOUSE, near=near))
+    search = admitted(admission, "SearchAddresses", pb.SearchAddressesRequest(text=HOUSE, near=near))
     assert choose_market(search, markets) == "andorra"
     quote = admitted(
-        admission, "QuoteJob", job_service_pb.QuoteJobRequest(request_id="a", client_id="ann", spec=ride(HOUSE, BIXES))
+        admission, "QuoteJob", pb.QuoteJobRequest(request_id="a", client_id="ann", spec=ride(HOUSE, BIXES))
     )
     with pytest.raises(InvalidField, match="cannot be inferred from an address: specify one in the metadata"):
         choose_market(quote, markets)

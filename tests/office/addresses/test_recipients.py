@@ -11,14 +11,12 @@ import pytest
 from dispatcher import policy
 from dispatcher.log.privacy.retention import apply_retention
 from gig.client import AsyncRiderClient, ride
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1.policy_pb2 import PrivacyPolicy
-from gig.v1.types_pb2 import Place, Position
+from gig.v1 import pb
 from tests.support.addresses import ALDOSA
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.signing import WALLET
 
-DOOR = Position(latitude=42.5053, longitude=1.5071)
+DOOR = pb.Position(latitude=42.5053, longitude=1.5071)
 
 
 @pytest.fixture
@@ -26,25 +24,21 @@ async def market(pool, postgres, tmp_path, villages) -> AsyncIterator[HandMarket
     """Serve a market in which the shop has moved the pins of a house on the map, and of one that the map lacks."""
     async with hand_market(pool, postgres, tmp_path, policy.load("plain"), addresses=villages) as served:
         for name, label in (("Eva Roca", "99 Mill Road"), ("", "Mill Rd 14, Aldosa"), ("", "Old barn")):
-            spec = ride(ALDOSA, Place(position=DOOR, label=label))
+            spec = ride(ALDOSA, pb.Place(position=DOOR, label=label))
             spec.content.dropoff.contact_name = name
             spec.content.dropoff.phone = "123 456"
-            await served.jobs.PlaceJob(
-                job_service_pb.PlaceJobRequest(request_id=uuid4().hex, client_id="shop", spec=spec)
-            )
+            await served.jobs.PlaceJob(pb.PlaceJobRequest(request_id=uuid4().hex, client_id="shop", spec=spec))
         yield served
 
 
 async def search(market: HandMarket, text: str, by: tuple[str, str] = ("client", "shop"), client_id: str = "") -> list:
-    request = job_service_pb.SearchAddressesRequest(text=text, client_id=client_id)
+    request = pb.SearchAddressesRequest(text=text, client_id=client_id)
     return [*(await market.jobs.SearchAddresses(request, metadata=WALLET.get_metadata(*by))).addresses]
 
 
-async def imported(
-    market: HandMarket, address: str, name: str = "", client_id: str = "shop", **more
-) -> job_service_pb.ImportedRow:
+async def imported(market: HandMarket, address: str, name: str = "", client_id: str = "shop", **more) -> pb.ImportedRow:
     content = f'Reference,Address,Name,Pickup\n{uuid4().hex},"{address}",{name},Hospital Vell'.encode()
-    request = job_service_pb.ImportJobsRequest(request_id=uuid4().hex, client_id=client_id, content=content, **more)
+    request = pb.ImportJobsRequest(request_id=uuid4().hex, client_id=client_id, content=content, **more)
     return (await market.jobs.ImportJobs(request)).rows[0]
 
 
@@ -70,15 +64,15 @@ async def test_a_moved_pin_holds_for_each_spelling_of_its_house_and_only_for_its
 async def test_a_choice_holds_for_the_same_recipient_and_is_suggested_first_for_another(market) -> None:
     text = "Carrer Major 5, 2. OG"
     chosen = (await imported(market, text, "Pau")).error.candidates[1]
-    row = await imported(market, text, "Pau", choices=[job_service_pb.PlaceChoice(row=2, dropoff=chosen)])
+    row = await imported(market, text, "Pau", choices=[pb.PlaceChoice(row=2, dropoff=chosen)])
     assert row.spec.content.dropoff.instructions == "2. OG"
     assert (await imported(market, text, "Pau")).spec.dropoff == chosen
     assert (await imported(market, text, "Ida")).error.candidates[0] == chosen
 
 
 async def test_a_place_chosen_for_an_unknown_address_holds_only_for_the_same_recipient(market) -> None:
-    chosen = Place(position=DOOR, label="Mill Road 12, Aldosa (Xyzzy 3)")
-    await imported(market, "Xyzzy 3", "Pau", choices=[job_service_pb.PlaceChoice(row=2, dropoff=chosen)])
+    chosen = pb.Place(position=DOOR, label="Mill Road 12, Aldosa (Xyzzy 3)")
+    await imported(market, "Xyzzy 3", "Pau", choices=[pb.PlaceChoice(row=2, dropoff=chosen)])
     assert (await imported(market, "Xyzzy 3", "Pau")).spec.dropoff == chosen
     for text, name in (("Xyzzy 3", "Ida"), ("Xyzzy 3", ""), ("Xyzzy", "Pau")):
         assert (await imported(market, text, name)).HasField("error")
@@ -87,9 +81,7 @@ async def test_a_place_chosen_for_an_unknown_address_holds_only_for_the_same_rec
 async def test_a_preview_names_the_open_job_that_an_edited_row_without_a_reference_may_repeat(market) -> None:
     async def similar(*rows: str, client_id: str = "shop", preview: bool = True) -> list[int]:
         content = "\n".join(["Pickup,Address,Name", *(f"Hospital Vell,{row}" for row in rows)]).encode()
-        request = job_service_pb.ImportJobsRequest(
-            request_id=uuid4().hex, client_id=client_id, content=content, preview=preview
-        )
+        request = pb.ImportJobsRequest(request_id=uuid4().hex, client_id=client_id, content=content, preview=preview)
         return [row.similar_number for row in (await market.jobs.ImportJobs(request)).rows]
 
     await similar("Carrer Major 7,Pau", preview=False)
@@ -103,7 +95,7 @@ async def test_retention_and_erasure_remove_recipients_and_pins(market, pool, ca
     await market.pass_(86_400)
     assert await search(market, "eva roca")
     if cause == "retention":
-        privacy = PrivacyPolicy(coarsen_after={"seconds": 1}, coarse_decimals=3)
+        privacy = pb.PrivacyPolicy(coarsen_after={"seconds": 1}, coarse_decimals=3)
         await apply_retention(pool, market.host.runtime.market_id, privacy, market.clock.now() + 10**7, {})
     else:
         async with AsyncRiderClient(f"127.0.0.1:{market.port}", "shop", WALLET.token("client", "shop")) as shop:

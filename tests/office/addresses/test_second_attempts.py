@@ -13,9 +13,7 @@ from typer.testing import CliRunner
 from dispatcher import policy
 from dispatcher.market import queries
 from gig.client import AsyncCourierClient, Job, Offer, Refused, delivery, place
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.types_pb2 import Place
+from gig.v1 import pb
 from services.cli.main import app
 from tests.support.addresses import ALDOSA, beside
 from tests.support.clients import next_of
@@ -63,7 +61,7 @@ async def job(market, rider, courier) -> Job:
 
 @pytest.mark.parametrize(
     ("method", "purpose"),
-    [("try_again", job_pb.STOP_PURPOSE_SECOND_ATTEMPT), ("return_goods", job_pb.STOP_PURPOSE_RETURN)],
+    [("try_again", pb.STOP_PURPOSE_SECOND_ATTEMPT), ("return_goods", pb.STOP_PURPOSE_RETURN)],
 )
 async def test_both_streams_bring_the_stop_that_the_courier_chooses(
     market, rider, courier, job, method, purpose
@@ -80,13 +78,15 @@ async def test_both_streams_bring_the_stop_that_the_courier_chooses(
 
 
 async def test_the_stream_refuses_an_address_and_names_the_call_that_finds_it(courier, job) -> None:
-    for wrong in (Place(address=ADDRESS), Place(label=ADDRESS), Place(address=ADDRESS, position=FOUND.position)):
+    for wrong in (
+        pb.Place(address=ADDRESS),
+        pb.Place(label=ADDRESS),
+        pb.Place(address=ADDRESS, position=FOUND.position),
+    ):
         await courier.try_again(job, wrong)
         assert "call ReportProgress" in str((await next_of(courier.events(), Refused)).error)
-    progress = courier_pb.Progress(
-        job_id=job.job_id, step=courier_pb.PROGRESS_STEP_TRY_AGAIN, place={"address": ADDRESS}
-    )
-    assert (await courier.call(courier_pb.ReportProgressRequest(courier_id="bo", progress=progress))).job.stops[
+    progress = pb.Progress(job_id=job.job_id, step=pb.PROGRESS_STEP_TRY_AGAIN, place={"address": ADDRESS})
+    assert (await courier.call(pb.ReportProgressRequest(courier_id="bo", progress=progress))).job.stops[
         -1
     ].place == FOUND
 

@@ -21,9 +21,7 @@ from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.ledger.months import AMOUNTS, get_account_sign
 from dispatcher.market import queries
 from gig.client import AsyncRiderClient, CallError
-from gig.v1 import months_pb2 as months_pb
-from gig.v1.months_pb2 import ListMonthLinesRequest
-from gig.v1.operations_service_pb2 import ListOpenAccountsRequest, ReverseEntryRequest
+from gig.v1 import pb
 from office.billing import handlers
 from tests.services.worker.money.test_held_money import decide
 from tests.sizes import costly
@@ -78,7 +76,7 @@ async def take(coop: Coop, step: tuple[Any, ...], number: int) -> None:
             await coop.pay(person_id, part)
 
 
-def earned(amounts: months_pb.MonthAmounts) -> int:
+def earned(amounts: pb.MonthAmounts) -> int:
     """Return the sum of the ledger's legs in some amounts."""
     return amounts.total - amounts.cash_fares - amounts.cash_on_delivery - amounts.paid_at_once
 
@@ -129,7 +127,7 @@ async def test_months_equal_the_ledger_and_settled_periods_never_change(coop, on
         log = await here.market.log()
         found = {month: await here.olu.month(month) for month in MONTHS}
         lines = {
-            month: (await here.olu.call(ListMonthLinesRequest(month=month, page_size=500))).lines for month in MONTHS
+            month: (await here.olu.call(pb.ListMonthLinesRequest(month=month, page_size=500))).lines for month in MONTHS
         }
 
     ledger, violations = check_ledger(log)
@@ -179,7 +177,7 @@ async def test_what_follows_a_settlement_goes_to_the_next_period(coop) -> None:
         assert await here.open_amounts("2027-10") == [("shop", money.fare_minor_units), ("bo", money.pay_minor_units)]
 
         await asyncio.gather(*(here.olu.settle_month("2027-10", shown.periods, "paid") for _ in range(2)))
-        assert not (await here.olu.call(ListOpenAccountsRequest())).accounts
+        assert not (await here.olu.call(pb.ListOpenAccountsRequest())).accounts
         await here.tip(job_id)
         await here.olu.settle_month("2027-10", shown.periods, "a page that is out of date")
         assert await here.open_amounts("2027-10") == [("shop", 0), ("shop", 300), ("bo", 0), ("bo", 300)]
@@ -244,8 +242,8 @@ async def test_no_month_asks_again_for_cash_that_was_handed_in_later(coop, pool,
         market_id = here.market.host.market_id
         await here.olu.call(payment_of(queries.open_accounts(market)["bo"][COURIER_CASH], amount, **more))
         assert await cash_by_month() == left
-        entry = (await here.olu.call(ListMonthLinesRequest(month="2027-10", person_id="bo"))).lines[-1]
-        await here.olu.call(ReverseEntryRequest(person_id="bo", sequence=entry.entry_sequence, reason="too early"))
+        entry = (await here.olu.call(pb.ListMonthLinesRequest(month="2027-10", person_id="bo"))).lines[-1]
+        await here.olu.call(pb.ReverseEntryRequest(person_id="bo", sequence=entry.entry_sequence, reason="too early"))
         assert (await cash_by_month(), await settled_periods(here)) == ([100] * 3, set())
         await here.olu.call(payment_of(queries.open_accounts(market)["bo"][COURIER_CASH], amount, **more))
         await here.settle("2027-10", "bo")
@@ -275,7 +273,7 @@ async def test_an_entry_is_reversed_once_and_its_month_is_open_again(coop, kind)
 
         async def reverse(sequence: int, person_id: str = "bo", request_id: str = "") -> None:
             await here.olu.call(
-                ReverseEntryRequest(
+                pb.ReverseEntryRequest(
                     request_id=request_id, person_id=person_id, sequence=sequence, reason="a typing error"
                 )
             )
@@ -311,14 +309,12 @@ async def test_a_database_of_an_earlier_version_gets_its_months_from_the_log(coo
 async def test_people_read_only_their_own_month(coop) -> None:
     async with coop() as here:
         await here.serve(reference="A-17")
-        request = months_pb.ListMonthLinesRequest(person_id="shop")
+        request = pb.ListMonthLinesRequest(person_id="shop")
         (line,) = (await here.market.pay.ListMonthLines(request, metadata=WALLET.client("shop"))).lines
         assert (line.person_id, line.job_number, line.reference) == ("shop", 1, "A-17")
         for other in ("", "bo"):
             with pytest.raises(Exception, match="PERMISSION_DENIED"):
-                await here.market.pay.GetMonth(
-                    months_pb.GetMonthRequest(person_id=other), metadata=WALLET.client("shop")
-                )
+                await here.market.pay.GetMonth(pb.GetMonthRequest(person_id=other), metadata=WALLET.client("shop"))
 
 
 @pytest.mark.parametrize(("decimal_comma", "separator", "point"), [(False, ",", "."), (True, ";", ",")])

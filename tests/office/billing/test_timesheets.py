@@ -17,10 +17,7 @@ from dispatcher.core.commands import Command
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import queries
 from gig.client import AsyncCourierClient, CallError
-from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest, SetBreakRequest
-from gig.v1.job_service_pb2 import PlaceJobRequest
-from gig.v1.months_pb2 import CorrectShiftRequest, GetTimesheetRequest, Shift
-from gig.v1.oversight_service_pb2 import ListAttentionRequest
+from gig.v1 import pb
 from tests.sizes import costly
 from tests.support.coop import MONTHS, OLU, Coop
 from tests.support.kit import HERE, intervention, spec
@@ -29,18 +26,18 @@ from tests.support.stream import go_online
 
 WAGE = "employment.hourly_wage = 1399"
 HOUR = 3600
-ONLINE = Command(GoOnlineRequest(courier_id="bo", online=go_online(HERE)))
+ONLINE = Command(pb.GoOnlineRequest(courier_id="bo", online=go_online(HERE)))
 
 
-async def shifts(here: Coop) -> list[Shift]:
-    sheets = [await here.olu.call(GetTimesheetRequest(courier_id="bo", month=month)) for month in MONTHS[:2]]
+async def shifts(here: Coop) -> list[pb.Shift]:
+    sheets = [await here.olu.call(pb.GetTimesheetRequest(courier_id="bo", month=month)) for month in MONTHS[:2]]
     return [row.shift for sheet in sheets for row in sheet.rows]
 
 
 async def correct(here: Coop, shift_id: int, start_s: int, length_s: int, breaks_s: int = 0) -> None:
     times = {"start_time": start_s, "end_time": start_s + length_s, "breaks": breaks_s}
     fields = {name: {"seconds": seconds} for name, seconds in times.items()}
-    await here.olu.call(CorrectShiftRequest(courier_id="bo", shift_id=shift_id, reason="as agreed", **fields))
+    await here.olu.call(pb.CorrectShiftRequest(courier_id="bo", shift_id=shift_id, reason="as agreed", **fields))
 
 
 CORRECTIONS = st.tuples(st.booleans(), st.integers(-30, 30), st.integers(0, 9 * HOUR), st.integers(0, HOUR))
@@ -96,21 +93,21 @@ async def test_a_silent_shift_lasts_twelve_real_hours_and_is_marked_until_correc
 
 async def test_the_desk_lists_a_quiet_shift_until_it_is_confirmed_and_the_file_has_its_times(coop) -> None:
     async def list_problems() -> list[str]:
-        response = await here.olu.call(ListAttentionRequest(kind="ATTENTION_KIND_SHIFT_TO_CHECK"))
+        response = await here.olu.call(pb.ListAttentionRequest(kind="ATTENTION_KIND_SHIFT_TO_CHECK"))
         return [item.sentence for item in response.items]
 
     async with coop(WAGE) as here:
         await here.go_to("2027-11", 8 * HOUR)
         await here.do(ONLINE)
         await here.market.pass_(HOUR)
-        await here.do(Command(SetBreakRequest(courier_id="bo", on_break=True)))
+        await here.do(Command(pb.SetBreakRequest(courier_id="bo", on_break=True)))
         await here.market.pass_(HOUR)
         assert await list_problems() == []
         await here.market.pass_(HOUR)
         assert "inactive for hours" in "".join(await list_problems())
 
-        await here.do(Command(SetBreakRequest(courier_id="bo", on_break=False)))
-        await here.do(Command(GoOfflineRequest(courier_id="bo")))
+        await here.do(Command(pb.SetBreakRequest(courier_id="bo", on_break=False)))
+        await here.do(Command(pb.GoOfflineRequest(courier_id="bo")))
         assert "Correct or confirm" in "".join(await list_problems())
         (row,) = csv.DictReader(io.StringIO((await here.olu.export_month("2027-11", by_job=True)).decode()))
         cells = [row[name] for name in ("start", "end", "break_hours", "hours")]
@@ -154,11 +151,11 @@ async def test_missing_positions_hold_nothing_and_an_erasure_keeps_the_wages(coo
 async def test_a_break_with_a_load_aboard_outlasts_silence_and_a_restart(coop) -> None:
     async with coop(WAGE) as here:
         await here.do(ONLINE)
-        await here.do(Command(PlaceJobRequest(client_id="shop", spec=spec()), item_id="job"))
+        await here.do(Command(pb.PlaceJobRequest(client_id="shop", spec=spec()), item_id="job"))
         agreed = {"courier_id": "bo", "mode": "ASSIGNMENT_MODE_AGREED", "evidence": "a call"}
         await here.do(intervention("assign_job", "job", assignment=agreed, **OLU))
         await here.report("job", "PICKED_UP")
-        await here.do(Command(SetBreakRequest(courier_id="bo", on_break=True)))
+        await here.do(Command(pb.SetBreakRequest(courier_id="bo", on_break=True)))
         market_id = here.market.host.market_id
     async with coop(WAGE, market_id=market_id) as here:
         for _ in range(3):

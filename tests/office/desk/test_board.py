@@ -17,12 +17,7 @@ from dispatcher.core.times import duration_us, timestamp, timestamp_us
 from dispatcher.market import queries
 from dispatcher.market.job_model.lifecycle import TERMINAL
 from dispatcher.market.job_model.stops import NEVER
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import operations_lists_pb2 as lists_pb
-from gig.v1 import operations_service_pb2 as operations_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.courier_service_pb2 import GoOnlineRequest
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
+from gig.v1 import pb
 from office.desk.board import MAX_CANDIDATES, group_jobs
 from services.worker.host.live_jobs import Column
 from tests.support.hand_market import HandMarket, hand_market
@@ -34,7 +29,7 @@ from tests.support.stream import go_online
 OLU = caller("operator", "olu")
 SHOP = (40.75, -73.98)
 DOOR = (40.76, -73.98)
-IN_PROGRESS = sorted(set(job_pb.JobState.values()) - TERMINAL - {0, job_pb.JOB_STATE_QUOTED})
+IN_PROGRESS = sorted(set(pb.JobState.values()) - TERMINAL - {0, pb.JOB_STATE_QUOTED})
 
 
 @pytest.fixture
@@ -53,33 +48,33 @@ async def do(market: HandMarket, command: Command) -> None:
 async def place(market: HandMarket, job_id: str, **more: Any) -> None:
     wanted = spec(SHOP, DOOR, **more)
     wanted.kind = "JOB_KIND_DELIVERY"
-    await do(market, Command(PlaceJobRequest(client_id="shop", spec=wanted), item_id=job_id))
+    await do(market, Command(pb.PlaceJobRequest(client_id="shop", spec=wanted), item_id=job_id))
 
 
 async def online(market: HandMarket, courier_id: str, north: float = 0.0) -> None:
-    await do(market, Command(GoOnlineRequest(courier_id=courier_id, online=go_online((SHOP[0] - north, SHOP[1])))))
+    await do(market, Command(pb.GoOnlineRequest(courier_id=courier_id, online=go_online((SHOP[0] - north, SHOP[1])))))
 
 
 async def assign(market: HandMarket, job_id: str, courier_id: str, mode: str = "AGREED") -> None:
     evidence = "by phone" if mode == "AGREED" else ""
-    chosen = operations_pb.Assignment(courier_id=courier_id, mode=f"ASSIGNMENT_MODE_{mode}", evidence=evidence)
+    chosen = pb.Assignment(courier_id=courier_id, mode=f"ASSIGNMENT_MODE_{mode}", evidence=evidence)
     await intervene(market.operations, "ASSIGN_JOB", job_id, assignment=chosen)
 
 
-async def board(market: HandMarket, size: int = 0) -> lists_pb.WatchBoardResponse:
-    watch = market.operations.WatchBoard(lists_pb.WatchBoardRequest(page_size=size), metadata=OLU)
+async def board(market: HandMarket, size: int = 0) -> pb.WatchBoardResponse:
+    watch = market.operations.WatchBoard(pb.WatchBoardRequest(page_size=size), metadata=OLU)
     found = await watch.read()
     watch.cancel()
     return found
 
 
-def groups(found: lists_pb.WatchBoardResponse) -> dict[str, list[str]]:
-    names = (lists_pb.JobGroupKind.Name(group.kind).removeprefix("JOB_GROUP_KIND_").lower() for group in found.groups)
+def groups(found: pb.WatchBoardResponse) -> dict[str, list[str]]:
+    names = (pb.JobGroupKind.Name(group.kind).removeprefix("JOB_GROUP_KIND_").lower() for group in found.groups)
     return {name: list(group.job_ids) for name, group in zip(names, found.groups, strict=True) if group.job_ids}
 
 
-async def candidates(market: HandMarket, job_id: str) -> list[lists_pb.Candidate]:
-    found = await market.operations.ListCandidates(lists_pb.ListCandidatesRequest(job_id=job_id), metadata=OLU)
+async def candidates(market: HandMarket, job_id: str) -> list[pb.Candidate]:
+    found = await market.operations.ListCandidates(pb.ListCandidatesRequest(job_id=job_id), metadata=OLU)
     return list(found.candidates)
 
 
@@ -101,7 +96,7 @@ def test_each_job_in_progress_is_in_one_group_and_the_most_urgent_comes_first(jo
     rows[:, [Column.STATE, Column.PROMISE_US, Column.DUE_US]] = np.array(jobs, np.int64).reshape(-1, 3)
     found = dict(group_jobs(rows, now_us=5, late_pickups=[1]))
     assert sorted(np.concatenate(list(found.values()))) == [place for place, job in enumerate(jobs) if job[0]]
-    assert set(found[lists_pb.JOB_GROUP_KIND_LATE]) == {
+    assert set(found[pb.JOB_GROUP_KIND_LATE]) == {
         place for place, job in enumerate(jobs) if job[0] and (job[1] < 5 or place == 1)
     }
     assert all((np.diff(rows[numbers, Column.DUE_US]) >= 0).all() for numbers in found.values())
@@ -115,7 +110,7 @@ async def test_the_board_has_jobs_by_state_and_couriers_with_the_jobs_of_their_p
     await online(market, "cy")
     await assign(market, "taken", "bo")
     await assign(market, "offered", "cy", "OFFER")
-    await do(market, Command(CancelJobRequest(job_id="cancelled", client_id="shop", reason="")))
+    await do(market, Command(pb.CancelJobRequest(job_id="cancelled", client_id="shop", reason="")))
 
     found = await board(market)
     assert groups(found) == {
@@ -155,7 +150,7 @@ async def test_a_large_board_counts_everything_and_lists_a_page(market) -> None:
 
 
 async def test_a_change_follows_on_the_stream_and_the_log_records_one_access(market) -> None:
-    watch = market.operations.WatchBoard(lists_pb.WatchBoardRequest(), metadata=OLU)
+    watch = market.operations.WatchBoard(pb.WatchBoardRequest(), metadata=OLU)
     assert groups(await watch.read()) == {}
     await place(market, "new")
     assert groups(await watch.read()) == {"waiting": ["new"]}
@@ -199,7 +194,7 @@ async def test_vehicles_that_are_too_small_are_no_candidates_and_hide_no_larger_
     for number in range(MAX_CANDIDATES + 2):
         shift = go_online((SHOP[0] - number / 1000, SHOP[1]))
         shift.profile.capacity.parcels = 5 if number > MAX_CANDIDATES else 4
-        await do(market, Command(GoOnlineRequest(courier_id=f"c{number}", online=shift)))
+        await do(market, Command(pb.GoOnlineRequest(courier_id=f"c{number}", online=shift)))
     courier_ids = [candidate.courier_id for candidate in await candidates(market, "new")]
     assert courier_ids == [f"c{MAX_CANDIDATES + 1}"]
 
@@ -207,7 +202,7 @@ async def test_vehicles_that_are_too_small_are_no_candidates_and_hide_no_larger_
 async def test_a_job_that_has_ended_has_no_candidates(market) -> None:
     await place(market, "gone")
     await online(market, "bo")
-    await do(market, Command(CancelJobRequest(job_id="gone", client_id="shop", reason="")))
+    await do(market, Command(pb.CancelJobRequest(job_id="gone", client_id="shop", reason="")))
     with pytest.raises(grpc.aio.AioRpcError, match="is cancelled"):
         await candidates(market, "gone")
 
@@ -218,7 +213,7 @@ async def test_only_operators_learn_with_whom_a_courier_was_compared(market) -> 
     await online(market, "cy", 0.01)
     await market.round()
     await market.pass_(0)
-    request = transparency_pb.ExplainDecisionRequest(decision_id=queries.job(market.host.market, "new").offer_id)
+    request = pb.ExplainDecisionRequest(decision_id=queries.job(market.host.market, "new").offer_id)
     for role, person_id, named in (("operator", "olu", "cy"), ("courier", "bo", "another courier (1)")):
         found = await market.transparency.ExplainDecision(request, metadata=caller(role, person_id))
         assert [other.courier_id for other in found.decision.offer.reason.alternatives] == [named]

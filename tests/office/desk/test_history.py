@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from functools import partial
 
-from gig.v1.page_service_pb2 import MarketOverview
+from gig.v1 import pb
 from office.desk import history
 from services.worker.recovery import restoring
 from services.worker.recovery.snapshots import SnapshotSchedule
@@ -22,7 +22,7 @@ def busy() -> MarketHarness:
     return harness
 
 
-async def moment(postgres, market_id: str, time_us: int) -> MarketOverview | float:
+async def moment(postgres, market_id: str, time_us: int) -> pb.MarketOverview | float:
     found = await asyncio.to_thread(history.compute_past_overview, postgres.dsn, market_id, time_us / 1e6)
     assert found is not None
     return found

@@ -13,12 +13,7 @@ from dispatcher.core.redaction import Erased
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log.privacy.erasure import erase_from_tables
 from dispatcher.market import queries
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import operations_lists_pb2 as lists_pb
-from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
-from gig.v1.operations_service_pb2 import AdmitCourierRequest
+from gig.v1 import pb
 from office.desk.courier_list import list_couriers
 from office.desk.job_list import list_jobs
 from office.desk.timeline import get_timeline
@@ -38,8 +33,8 @@ class Desk:
         self._host = market.host
 
     async def page(self, token: str = "", size: int = 0, **conditions: Any) -> Any:
-        request = lists_pb.OperationsServiceListJobsRequest(
-            filter=lists_pb.JobFilter(**conditions), page_size=size, page_token=token
+        request = pb.OperationsServiceListJobsRequest(
+            filter=pb.JobFilter(**conditions), page_size=size, page_token=token
         )
         return await list_jobs(self._host.runtime, self._host.live_jobs, request)
 
@@ -47,27 +42,25 @@ class Desk:
         return [job.job_id for job in (await self.page(**conditions)).jobs]
 
     async def couriers_page(self, token: str = "", size: int = 0, **conditions: Any) -> Any:
-        request = lists_pb.ListCouriersRequest(
-            filter=lists_pb.CourierFilter(**conditions), page_size=size, page_token=token
-        )
+        request = pb.ListCouriersRequest(filter=pb.CourierFilter(**conditions), page_size=size, page_token=token)
         return await list_couriers(self._host.runtime, self._host.sessions, request)
 
     async def couriers(self, **conditions: Any) -> list[str]:
         return [one.courier.courier_id for one in (await self.couriers_page(**conditions)).couriers]
 
-    async def history(self, **subject: str) -> list[lists_pb.TimelineEntry]:
-        request = lists_pb.GetTimelineRequest(**subject)
+    async def history(self, **subject: str) -> list[pb.TimelineEntry]:
+        request = pb.GetTimelineRequest(**subject)
         answer = await get_timeline(self._host.runtime, Call("OperationsService/GetTimeline", OLU, request))
         return list(answer.entries)
 
     async def cancel(self, job_id: str, reason: str = "") -> None:
         client_id = queries.job(self.market.host.market, job_id).client_id
-        await self.market.do(Command(CancelJobRequest(job_id=job_id, client_id=client_id, reason=reason)))
+        await self.market.do(Command(pb.CancelJobRequest(job_id=job_id, client_id=client_id, reason=reason)))
 
-    async def answer(self, courier_id: str, answer: courier_pb.Answer.ValueType, reason: str = "") -> None:
+    async def answer(self, courier_id: str, answer: pb.Answer.ValueType, reason: str = "") -> None:
         offer_id = queries.courier(self.market.host.market, courier_id).offer_id
-        answered = courier_pb.OfferAnswer(offer_id=offer_id, answer=answer, reason=reason)
-        await self.market.do(Command(AnswerOfferRequest(courier_id=courier_id, answer=answered)))
+        answered = pb.OfferAnswer(offer_id=offer_id, answer=answer, reason=reason)
+        await self.market.do(Command(pb.AnswerOfferRequest(courier_id=courier_id, answer=answered)))
 
 
 @pytest.fixture
@@ -83,7 +76,7 @@ async def test_jobs_in_progress_come_first_by_urgency_and_then_the_newest_ended_
     await desk.cancel("j1")
     await desk.cancel("j2")
     assert await desk.jobs() == ["j0", "j3", "j2", "j1"]
-    assert await desk.jobs(states=[job_pb.JOB_STATE_CANCELLED]) == ["j2", "j1"]
+    assert await desk.jobs(states=[pb.JOB_STATE_CANCELLED]) == ["j2", "j1"]
 
 
 async def test_no_job_is_skipped_if_others_change_between_two_pages(desk) -> None:
@@ -143,10 +136,10 @@ async def test_a_search_finds_ids_and_what_people_wrote(desk) -> None:
 
 async def test_couriers_are_found_by_state_zone_and_what_was_written(desk) -> None:
     await desk.market.online(3)
-    await desk.market.do(Command(GoOfflineRequest(courier_id="c1", offline={"reason": "flat tyre"})))
+    await desk.market.do(Command(pb.GoOfflineRequest(courier_id="c1", offline={"reason": "flat tyre"})))
     await desk.market.do(intervention("send_notice", "c2", operator_id="olu", reason="r", notice="Bring the parcel"))
     assert sorted(await desk.couriers()) == ["c0", "c2"]
-    assert await desk.couriers(states=[courier_pb.COURIER_STATE_OFFLINE]) == ["c1"]
+    assert await desk.couriers(states=[pb.COURIER_STATE_OFFLINE]) == ["c1"]
     assert await desk.couriers(text="tyre") == ["c1"]
     assert await desk.couriers(text="parcel") == ["c2"]
     assert sorted(await desk.couriers(text="C")) == ["c0", "c1", "c2"]
@@ -156,8 +149,8 @@ async def test_couriers_are_found_by_state_zone_and_what_was_written(desk) -> No
 
 async def test_pages_of_couriers_show_everybody_once(desk) -> None:
     await desk.market.online(5)
-    await desk.market.do(Command(GoOfflineRequest(courier_id="c3")))
-    states = [courier_pb.COURIER_STATE_FREE, courier_pb.COURIER_STATE_OFFLINE]
+    await desk.market.do(Command(pb.GoOfflineRequest(courier_id="c3")))
+    states = [pb.COURIER_STATE_FREE, pb.COURIER_STATE_OFFLINE]
     page = await desk.couriers_page(size=2, states=states)
     seen = [one.courier.courier_id for one in page.couriers]
     while page.next_page_token:
@@ -168,15 +161,17 @@ async def test_pages_of_couriers_show_everybody_once(desk) -> None:
 
 async def test_admitted_couriers_are_found_before_their_first_shift(desk) -> None:
     await desk.market.online(2)
-    await desk.market.do(Command(GoOfflineRequest(courier_id="c0")))
+    await desk.market.do(Command(pb.GoOfflineRequest(courier_id="c0")))
     for name in ("new-b", "c1", "new-a", "new-c"):
-        await desk.market.do(Command(AdmitCourierRequest(operator_id="olu", courier_id=name, reason="r", documents=())))
+        await desk.market.do(
+            Command(pb.AdmitCourierRequest(operator_id="olu", courier_id=name, reason="r", documents=()))
+        )
     await desk.market.do(intervention("send_notice", "new-a", operator_id="olu", reason="r", notice="Welcome"))
     assert await desk.couriers() == ["c1"]
     assert await desk.couriers(text="NEW") == ["new-b", "new-a", "new-c"]
     assert await desk.couriers(text="welcome") == ["new-a"]
     assert await desk.couriers(text="new", zone="busy") == []
-    states = [courier_pb.COURIER_STATE_FREE, courier_pb.COURIER_STATE_OFFLINE]
+    states = [pb.COURIER_STATE_FREE, pb.COURIER_STATE_OFFLINE]
     for size in (1, 2, 3):
         pages = [await desk.couriers_page(size=size, states=states)]
         while pages[-1].next_page_token:
@@ -190,7 +185,7 @@ async def test_the_history_of_a_job_says_who_did_what_and_why(desk) -> None:
     await _place(desk, "j0")
     await desk.market.round()
     first = queries.job(desk.market.host.market, "j0").courier_id
-    await desk.answer(first, courier_pb.ANSWER_DECLINE, "too far")
+    await desk.answer(first, pb.ANSWER_DECLINE, "too far")
     await desk.cancel("j0", "changed my mind")
     sentences = [entry.sentence for entry in reversed(await desk.history(job_id="j0"))]
     assert sentences[0].startswith("Client client-of-j0 ordered a ride for $")
@@ -217,7 +212,7 @@ async def _place(
     wanted.pickup.label = pickup_label
     if instructions:
         wanted.content.dropoff.instructions = instructions
-    await desk.market.do(Command(PlaceJobRequest(client_id=f"client-of-{job_id}", spec=wanted), item_id=job_id))
+    await desk.market.do(Command(pb.PlaceJobRequest(client_id=f"client-of-{job_id}", spec=wanted), item_id=job_id))
 
 
 async def test_texts_of_an_erased_person_are_no_longer_found(desk, pool) -> None:

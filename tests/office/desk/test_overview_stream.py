@@ -12,8 +12,7 @@ import pytest
 from dispatcher import policy
 from dispatcher.core.roles import Role
 from dispatcher.core.times import timestamp
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import page_service_pb2 as page_pb
+from gig.v1 import pb
 from office.desk import history, overview_stream
 from office.desk.overview_stream import PUBLIC, OverviewStream, compute_interval_s
 from services.runtime.warm_process import WarmProcess
@@ -27,7 +26,7 @@ AT = (40.75, -73.98)
 async def market(pool, postgres, tmp_path) -> AsyncIterator[HandMarket]:
     """Serve a market in which the courier has an offer."""
     async with hand_market(pool, postgres, tmp_path, policy.load("plain")) as market:
-        online = courier_pb.GoOnlineRequest(request_id="on", courier_id="courier-bo", online=go_online(AT))
+        online = pb.GoOnlineRequest(request_id="on", courier_id="courier-bo", online=go_online(AT))
         await market.couriers.GoOnline(online)
         await market.jobs.PlaceJob(place_request("client-ann", AT))
         await market.round()
@@ -81,9 +80,9 @@ async def test_reviewers_see_people_and_only_operators_see_where_they_are(market
 
 
 async def test_an_offer_is_explained_without_people_and_without_a_record_of_access(market: HandMarket) -> None:
-    overview = (await market.pages.WatchPublicOverview(page_pb.WatchPublicOverviewRequest()).read()).overview
+    overview = (await market.pages.WatchPublicOverview(pb.WatchPublicOverviewRequest()).read()).overview
     (row,) = json.loads(overview.json)["decisions"]
-    response = await market.pages.ExplainOffer(page_pb.ExplainOfferRequest(decision_id=row["decision_id"]))
+    response = await market.pages.ExplainOffer(pb.ExplainOfferRequest(decision_id=row["decision_id"]))
     assert response.decision.offer.HasField("reason")
     assert "courier-bo" not in str(response)
     assert await accesses(market) == []
@@ -94,7 +93,7 @@ async def test_an_earlier_moment_comes_after_its_progress_and_counts_as_one_acce
 ) -> None:
     monkeypatch.setattr(WarmProcess, "run", staticmethod(asyncio.to_thread))
     monkeypatch.setattr(history, "READ_LIMIT_S", -1.0)
-    request = page_pb.ReplayOverviewRequest(time=timestamp(market.clock.now()))
+    request = pb.ReplayOverviewRequest(time=timestamp(market.clock.now()))
     await market.pass_(1)
     *reading, last = [response async for response in market.pages.ReplayOverview(request)]
     assert {response.WhichOneof("response") for response in reading} == {"progress"}

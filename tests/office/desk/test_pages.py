@@ -10,10 +10,7 @@ import pytest
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField
 from dispatcher.market.state.quarantine import QuarantinedItems
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest
+from gig.v1 import pb
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.worker.methods.oversight_service import OversightService
@@ -29,12 +26,12 @@ def lists(market: BrokenMarket) -> tuple[ListPage, ListPage]:
     service = OversightService(market.host.overview, unused, unused)
     olu = Caller("operator", "olu")
 
-    async def reviews(token: str) -> oversight_pb.ListReviewsResponse:
-        request = oversight_pb.ListReviewsRequest(page_size=1, page_token=token)
+    async def reviews(token: str) -> pb.ListReviewsResponse:
+        request = pb.ListReviewsRequest(page_size=1, page_token=token)
         return await service.list_reviews(Call("OversightService/ListReviews", olu, request))
 
-    async def attention(token: str) -> oversight_pb.ListAttentionResponse:
-        request = oversight_pb.ListAttentionRequest(page_size=1, page_token=token)
+    async def attention(token: str) -> pb.ListAttentionResponse:
+        request = pb.ListAttentionRequest(page_size=1, page_token=token)
         return await service.list_attention(Call("OversightService/ListAttention", olu, request))
 
     return reviews, attention
@@ -47,7 +44,7 @@ async def test_no_open_review_is_skipped_if_an_earlier_one_is_decided_meanwhile(
         await market.online(3)
         for number in range(3):
             await market.do(
-                Command(OpenReviewRequest(operator_id="olu", subject_id=f"c{number}", statement="a complaint"))
+                Command(pb.OpenReviewRequest(operator_id="olu", subject_id=f"c{number}", statement="a complaint"))
             )
 
         list_reviews, _ = lists(market)
@@ -55,14 +52,14 @@ async def test_no_open_review_is_skipped_if_an_earlier_one_is_decided_meanwhile(
         seen = [review.subject_id for review in page.reviews]
 
         review_id = page.reviews[0].review_id
-        await market.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
+        await market.do(Command(pb.ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
         decision = Command(
-            DecideReviewRequest(
+            pb.DecideReviewRequest(
                 reviewer_id="ria",
                 review_id=review_id,
-                outcome=transparency_pb.REVIEW_OUTCOME_UPHELD,
+                outcome=pb.REVIEW_OUTCOME_UPHELD,
                 reason="heard both sides",
-                level=policy_pb.STANDING_LEVEL_WATCH,
+                level=pb.STANDING_LEVEL_WATCH,
             )
         )
         await market.do(decision)

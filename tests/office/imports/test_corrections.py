@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dispatcher.core.errors import UnclearAddress
-from gig.v1.job_pb2 import JobSpec
-from gig.v1.types_pb2 import Place
+from gig.v1 import pb
 from office.imports.corrections import apply_corrections, keep_unchanged_place
 
 
@@ -20,13 +19,13 @@ from office.imports.corrections import apply_corrections, keep_unchanged_place
     ],
 )
 def test_another_flat_replaces_the_old_one_and_other_notes_stay(old, written, new) -> None:
-    specs = (JobSpec(content={"dropoff": {"instructions": text}}) for text in (old, written))
+    specs = (pb.JobSpec(content={"dropoff": {"instructions": text}}) for text in (old, written))
     assert apply_corrections(*specs, ["address"], 0)[0].content.dropoff.instructions == new
 
 
 def test_an_unclear_address_is_asked_again_if_its_house_has_changed() -> None:
     with (
         pytest.raises(UnclearAddress),
-        keep_unchanged_place(Place(label="Mill Road 5a, York"), Place(address="Mill Road 5")),
+        keep_unchanged_place(pb.Place(label="Mill Road 5a, York"), pb.Place(address="Mill Road 5")),
     ):
         raise UnclearAddress("dropoff", [])

@@ -19,20 +19,15 @@ from dispatcher.market.job_model.orders import fill_order
 from dispatcher.market.job_model.stops import get_order_fields
 from gig.client import AsyncOperatorClient
 from gig.client.messages import to_place
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import operations_service_pb2 as operations_pb
-from gig.v1.courier_service_pb2 import GoOnlineRequest
-from gig.v1.job_pb2 import Job
-from gig.v1.people_service_pb2 import SetProfileRequest
-from gig.v1.types_pb2 import GOODS_EXPRESS
+from gig.v1 import pb
 from services.cli.main import app
 from tests.office.imports.files import as_csv, as_xlsx
 from tests.support.addresses import ALDOSA, beside, index_of, write_villages
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.signing import WALLET
 
-NEW, PLACED, ALREADY, ERROR, DIFFERS, CHANGED = job_service_pb.ImportStatus.values()[1:7]
-MISSING = job_service_pb.IMPORT_STATUS_MISSING
+NEW, PLACED, ALREADY, ERROR, DIFFERS, CHANGED = pb.ImportStatus.values()[1:7]
+MISSING = pb.IMPORT_STATUS_MISSING
 HEADER = ["Reference", "Adresse", "Pickup", "Phone"]
 SHOP = "42.5, 1.5"
 HOUSE = "Carrer Major 7"
@@ -54,14 +49,10 @@ def shop() -> str:
     return f"shop-{next(_numbers)}"
 
 
-async def send(
-    market: HandMarket, shop: str, content: bytes, by: str = "", **more: object
-) -> list[job_service_pb.ImportedRow]:
+async def send(market: HandMarket, shop: str, content: bytes, by: str = "", **more: object) -> list[pb.ImportedRow]:
     """Import all pages of a file, as the shop or as the operator ``by``."""
-    request = job_service_pb.ImportJobsRequest(
-        **{"request_id": f"r{next(_numbers)}", **more}, client_id=shop, content=content
-    )
-    rows: list[job_service_pb.ImportedRow] = []
+    request = pb.ImportJobsRequest(**{"request_id": f"r{next(_numbers)}", **more}, client_id=shop, content=content)
+    rows: list[pb.ImportedRow] = []
     while not rows or request.page_token:
         page = await market.jobs.ImportJobs(request, metadata=WALLET.get_metadata("operator", by) if by else None)
         rows += page.rows
@@ -69,7 +60,7 @@ async def send(
     return rows
 
 
-def statuses(rows: list[job_service_pb.ImportedRow]) -> list[int]:
+def statuses(rows: list[pb.ImportedRow]) -> list[int]:
     return [row.status for row in rows]
 
 
@@ -87,11 +78,11 @@ async def test_a_preview_has_the_places_prices_and_errors_of_the_import_and_plac
         (5, ERROR, "Phone"),
         (6, ERROR, "Pickup"),
     ]
-    choice = job_service_pb.PlaceChoice(row=4, dropoff=preview[1].error.candidates[1])
+    choice = pb.PlaceChoice(row=4, dropoff=preview[1].error.candidates[1])
     done = await send(market, shop, as_xlsx([HEADER, *rows]), "olu", choices=[choice])
     assert statuses(done) == [PLACED, PLACED, ERROR, ERROR]
     first, second = await placed(market, shop)
-    previewed = fill_order(Job(), preview[0].spec)
+    previewed = fill_order(pb.Job(), preview[0].spec)
     assert [*map(get_order_fields, first.stops)] == [*map(get_order_fields, previewed.stops)]
     assert (first.kind, first.reference, first.items) == (previewed.kind, previewed.reference, previewed.items)
     assert first.fare.total.minor_units == preview[0].fare.minor_units
@@ -133,9 +124,7 @@ async def test_no_job_is_placed_twice_days_later_after_a_restart(pool, postgres,
         first = await send(market, shop, as_csv([HEADER, *good, ["", there, SHOP, "?"]]), "olu")
         assert statuses(first) == [PLACED, PLACED, PLACED, ERROR]
         for row in first[:3]:
-            await market.jobs.CancelJob(
-                job_service_pb.CancelJobRequest(request_id=row.job_id, client_id=shop, job_id=row.job_id)
-            )
+            await market.jobs.CancelJob(pb.CancelJobRequest(request_id=row.job_id, client_id=shop, job_id=row.job_id))
         await market.pass_(3 * 86_400)
         await send(market, "another", as_csv([HEADER, *good]))
         assert queries.jobs(market.host.runtime.market).get(first[0].job_id) is None, "only the tables know the job"
@@ -161,7 +150,7 @@ async def test_a_repeated_request_gets_the_same_response(market, shop) -> None:
 
 async def test_the_reference_of_an_ended_job_with_another_address_is_an_error(market, shop) -> None:
     (first,) = await send(market, shop, as_csv([HEADER, ["A", HOUSE, SHOP]]))
-    await market.jobs.CancelJob(job_service_pb.CancelJobRequest(request_id=shop, client_id=shop, job_id=first.job_id))
+    await market.jobs.CancelJob(pb.CancelJobRequest(request_id=shop, client_id=shop, job_id=first.job_id))
     (second,) = await send(market, shop, as_csv([HEADER, ["A", OTHER, SHOP]]))
     assert (second.error.reason, f"job {first.number}," in second.error.message) == ("REFERENCE_USED", True)
 
@@ -193,29 +182,29 @@ async def test_a_corrected_row_changes_only_its_columns_and_only_on_request(
     named = {"Reference": "A", "Address": HOUSE, "Date": day(market, 1)}
     whole = named | {"Pickup": SHOP, "Name": "Ann", "Cash": "30", "Parcels": "2", "Window": "14:00-16:00"}
 
-    async def sent(cells: dict[str, str], **more: object) -> job_service_pb.ImportedRow:
+    async def sent(cells: dict[str, str], **more: object) -> pb.ImportedRow:
         return (await send(market, shop, as_csv([[*cells], [*cells.values()]]), by, **more))[0]
 
     assert statuses([await sent(whole), await sent(whole), await sent(named)]) == [PLACED, ALREADY, ALREADY]
     for more in {}, {"apply_changes": True, "preview": True}, {"apply_changes": True, "kept_rows": [2]}:
         shown = await sent(named | {column: text}, **more)
         assert (shown.status, [one.field for one in shown.differences]) == (
-            job_service_pb.IMPORT_STATUS_DIFFERS,
+            pb.IMPORT_STATUS_DIFFERS,
             fields,
         ), shown
     for _ in range(2):
         done = await sent(named | {column: text}, apply_changes=True, request_id=shop)
-        assert (done.status, done.fare) == (job_service_pb.IMPORT_STATUS_CHANGED, shown.fare), done
+        assert (done.status, done.fare) == (pb.IMPORT_STATUS_CHANGED, shown.fare), done
     assert (await sent(whole | {column: text})).status == ALREADY
 
 
 async def test_a_shops_correction_asks_the_courier_and_an_operators_applies_at_once(market, shop) -> None:
     (first,) = await send(market, shop, as_csv([HEADER, ["A", HOUSE, SHOP]]))
     online = {"profile": {"vehicle_type": "VEHICLE_TYPE_CAR"}, "position": first.spec.pickup.position}
-    await market.couriers.GoOnline(GoOnlineRequest(request_id=shop, courier_id="bo", online=online))
+    await market.couriers.GoOnline(pb.GoOnlineRequest(request_id=shop, courier_id="bo", online=online))
 
     assigned = await market.operations.Intervene(
-        operations_pb.InterveneRequest(
+        pb.InterveneRequest(
             request_id=shop,
             operator_id="olu",
             reason="By phone",
@@ -227,8 +216,8 @@ async def test_a_shops_correction_asks_the_courier_and_an_operators_applies_at_o
     assert queries.job(market.host.runtime.market, first.job_id).courier_id == "bo", str(assigned)
 
     for by, status in (
-        ("", job_service_pb.IMPORT_STATUS_CHANGE_ASKED),
-        ("olu", job_service_pb.IMPORT_STATUS_CHANGED),
+        ("", pb.IMPORT_STATUS_CHANGE_ASKED),
+        ("olu", pb.IMPORT_STATUS_CHANGED),
         ("", ALREADY),
     ):
         (row,) = await send(market, shop, as_csv([HEADER, ["A", OTHER, SHOP]]), by, apply_changes=True)
@@ -239,7 +228,7 @@ async def test_a_correction_that_no_vehicle_can_carry_is_an_error_with_its_diffe
     for parcels in 2, 99:
         (row,) = await send(market, shop, as_csv([[*HEADER, "Colis"], ["A", HOUSE, SHOP, "", parcels]]))
     assert (row.error.reason, row.error.heading) == ("LOAD_TOO_LARGE", "Colis")
-    assert row.differences == [job_service_pb.RowDifference(field="parcels", old="2", new="99")]
+    assert row.differences == [pb.RowDifference(field="parcels", old="2", new="99")]
 
 
 @pytest.mark.parametrize("reference", ["A", ""])
@@ -251,7 +240,7 @@ async def test_todays_date_makes_no_second_job_while_the_undated_one_is_open(mar
     assert statuses(await send(market, shop, as_csv([header, dated]))) == [ALREADY]
     both = await send(market, shop, as_csv([header, undated, dated]), preview=True)
     assert statuses(both) == ([ALREADY] if reference else [ALREADY, NEW])
-    await market.jobs.CancelJob(job_service_pb.CancelJobRequest(request_id=shop, client_id=shop, job_id=first.job_id))
+    await market.jobs.CancelJob(pb.CancelJobRequest(request_id=shop, client_id=shop, job_id=first.job_id))
     assert statuses(await send(market, shop, as_csv([header, dated]))) == [PLACED]
 
 
@@ -270,13 +259,13 @@ async def test_a_corrected_date_moves_the_job_on_request_and_never_places_a_seco
     assert statuses(await send(market, shop, corrected, repeat_orders=True, preview=True)) == [NEW, ALREADY]
 
     assert statuses(await send(market, shop, corrected, apply_changes=True)) == [CHANGED, ALREADY]
-    await market.jobs.CancelJob(job_service_pb.CancelJobRequest(request_id=shop, client_id=shop, job_id=first.job_id))
+    await market.jobs.CancelJob(pb.CancelJobRequest(request_id=shop, client_id=shop, job_id=first.job_id))
     assert statuses(await send(market, shop, corrected)) == [ALREADY, ALREADY]
 
 
 async def test_a_deleted_row_is_listed_only_by_a_file_that_repeats_its_day_and_is_never_cancelled(market, shop) -> None:
     _, deleted = await send(market, shop, list_for(market, A=2, B=2))
-    typed = job_service_pb.PlaceJobRequest(request_id=shop, client_id=shop, spec=deleted.spec)
+    typed = pb.PlaceJobRequest(request_id=shop, client_id=shop, spec=deleted.spec)
     typed.spec.reference = "by phone"
     await market.jobs.PlaceJob(typed)
     for status in PLACED, ALREADY:
@@ -289,7 +278,7 @@ async def test_a_deleted_row_is_listed_only_by_a_file_that_repeats_its_day_and_i
 
 
 async def test_the_limit_of_open_jobs_holds_across_pages_and_a_preview_foresees_it(market, shop) -> None:
-    limits = operations_pb.SetClientLimitsRequest(
+    limits = pb.SetClientLimitsRequest(
         request_id=shop, operator_id="olu", client_id=shop, reason="Small", limits={"open_jobs": 51}
     )
     await market.operations.SetClientLimits(limits)
@@ -301,7 +290,7 @@ async def test_the_limit_of_open_jobs_holds_across_pages_and_a_preview_foresees_
 
 async def test_a_hidden_row_is_listed_and_not_placed(market, shop) -> None:
     content = as_xlsx([HEADER, *[["A", HOUSE, SHOP]] * 2], lambda sheet: sheet.row_dimensions.group(2, hidden=True))
-    assert statuses(await send(market, shop, content)) == [job_service_pb.IMPORT_STATUS_SKIPPED, PLACED]
+    assert statuses(await send(market, shop, content)) == [pb.IMPORT_STATUS_SKIPPED, PLACED]
 
 
 async def test_an_import_remembers_the_chosen_columns_for_its_client_until_an_erasure(market, shop) -> None:
@@ -314,7 +303,7 @@ async def test_an_import_remembers_the_chosen_columns_for_its_client_until_an_er
     await send(market, shop, first, columns=columns)
     assert statuses(await send(market, f"{shop}-b", second, preview=True)) == [ERROR]
     (row,) = await send(market, shop, second, columns=columns[1:])
-    assert (row.spec.collect_minor_units, row.spec.load.weight_grams, row.spec.goods) == (450, 2500, GOODS_EXPRESS)
+    assert (row.spec.collect_minor_units, row.spec.load.weight_grams, row.spec.goods) == (450, 2500, pb.GOODS_EXPRESS)
     (profile,) = [one for event in await market.log() if (one := event.profile_set.profile).person_id == shop]
     remove_texts(profile, Erased(shop, "pseudonym", frozenset()))
     assert not profile.columns
@@ -323,7 +312,7 @@ async def test_an_import_remembers_the_chosen_columns_for_its_client_until_an_er
 async def test_only_the_file_of_an_operator_names_clients(market, shop) -> None:
     other = f"{shop}-b"
     async with AsyncOperatorClient(f"127.0.0.1:{market.port}", "olu", WALLET.token("operator", "olu")) as operator:
-        await operator.call(SetProfileRequest(person_id=other, display_name="Old Mill", place=to_place(ALDOSA)))
+        await operator.call(pb.SetProfileRequest(person_id=other, display_name="Old Mill", place=to_place(ALDOSA)))
     header = ["Client", *HEADER]
     rows = [["old mill", "A", HOUSE], ["", "A", HOUSE, SHOP], ["Nobody", "B", HOUSE, SHOP]]
     done = await send(market, shop, as_csv([header, *rows]), "olu")
@@ -335,9 +324,7 @@ async def test_only_the_file_of_an_operator_names_clients(market, shop) -> None:
 
 
 async def test_a_client_cannot_import_for_another(market, shop) -> None:
-    request = job_service_pb.ImportJobsRequest(
-        request_id="a", client_id=shop, content=as_csv([HEADER, ["A", HOUSE, SHOP]])
-    )
+    request = pb.ImportJobsRequest(request_id="a", client_id=shop, content=as_csv([HEADER, ["A", HOUSE, SHOP]]))
     with pytest.raises(grpc.aio.AioRpcError, match="must be your own ID"):
         await market.jobs.ImportJobs(request, metadata=WALLET.get_metadata("client", "ann"))
 
@@ -353,14 +340,14 @@ async def test_commands_place_and_import_from_the_usual_pickup_and_name_what_is_
 
     assert "--pickup is required" in (await gig("place", HOUSE))[1]
     async with AsyncOperatorClient(target, "olu", token) as operator:
-        await operator.call(SetProfileRequest(person_id=shop, place=to_place(ALDOSA)))
+        await operator.call(pb.SetProfileRequest(person_id=shop, place=to_place(ALDOSA)))
     assert "would cost $" in (await gig("place", HOUSE, "--preview"))[1]
     assert "--phone: " in (await gig("place", HOUSE, "--phone", "none"))[1]
     assert (await gig("place", HOUSE, "--stop", OTHER, "--cash", "12,50", "--contact", "Ann", "--goods", "express"))[
         0
     ] == 0
     (job,) = await placed(market, shop)
-    assert job.goods == GOODS_EXPRESS
+    assert job.goods == pb.GOODS_EXPRESS
     assert (job.entered_by, job.stops[-1].collect_minor_units, job.stops[-1].details.contact_name) == (
         "olu",
         1250,
@@ -393,7 +380,7 @@ async def test_the_commands_reject_a_clients_name_instead_of_billing_a_new_accou
     target = f"127.0.0.1:{market.port}"
     token = WALLET.token("operator", "olu")
     async with AsyncOperatorClient(target, "olu", token) as operator:
-        await operator.call(SetProfileRequest(person_id=shop, display_name="Cheesemonger", roles=["client"]))
+        await operator.call(pb.SetProfileRequest(person_id=shop, display_name="Cheesemonger", roles=["client"]))
     file = tmp_path / "orders.csv"
     file.write_bytes(as_csv([HEADER, ["A", HOUSE, SHOP]]))
 

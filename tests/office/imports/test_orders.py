@@ -16,8 +16,7 @@ from openpyxl.xml.constants import SHARED_STRINGS, SHEET_MAIN_NS
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.times import SECOND
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.types_pb2 import JOB_KIND_DELIVERY, JOB_KIND_RIDE
+from gig.v1 import pb
 from office.imports.columns import COLUMNS, parse_heading
 from office.imports.orders import (
     ParseContext,
@@ -33,8 +32,8 @@ ZONE = ZoneInfo("Europe/Andorra")
 MORNING = ParseContext(ZONE, "EUR", int(datetime(2027, 1, 5, 9, tzinfo=ZONE).timestamp()) * SECOND)
 
 
-def spec(context: ParseContext = MORNING, **cells: str) -> job_pb.JobSpec:
-    return parse_job_spec({"address": "Mill Rd 12", **cells}, JOB_KIND_DELIVERY, context)
+def spec(context: ParseContext = MORNING, **cells: str) -> pb.JobSpec:
+    return parse_job_spec({"address": "Mill Rd 12", **cells}, pb.JOB_KIND_DELIVERY, context)
 
 
 def local(stamp) -> str:
@@ -151,9 +150,9 @@ def test_the_limit_of_a_file_counts_orders_and_not_their_rows() -> None:
 def test_an_export_gives_one_order_to_its_shipping_address_and_names_the_guessed_columns(content, guessed) -> None:
     listed = read_orders(content.encode())
     (order,) = listed.orders
-    job = parse_job_spec(order.cells, JOB_KIND_DELIVERY, MORNING)
+    job = parse_job_spec(order.cells, pb.JOB_KIND_DELIVERY, MORNING)
     assert (job.reference, job.dropoff.address, listed.guessed) == ("#71", "Mill Rd 12, 01067 York", guessed)
-    assert job.content.dropoff == job_pb.StopDetails(contact_name="Ann Lee", instructions="Ring")
+    assert job.content.dropoff == pb.StopDetails(contact_name="Ann Lee", instructions="Ring")
     assert [(item.quantity, item.title) for item in parse_items(order.articles)] == [(2, "Bread"), (1, "Cake")]
 
 
@@ -186,7 +185,7 @@ def test_every_name_belongs_to_one_column_and_other_columns_are_named() -> None:
         as_csv([["STRASSE", "Hausnr.", "PLZ", "Ort", "Farbe", "", "Nachnahme (€)"], ["Weg", 1, 10, "X", 0, 0, 2]])
     )
     assert listed.ignored == ["Farbe", "#6"]
-    order = parse_job_spec(listed.orders[0].cells, JOB_KIND_DELIVERY, MORNING)
+    order = parse_job_spec(listed.orders[0].cells, pb.JOB_KIND_DELIVERY, MORNING)
     assert (order.dropoff.address, order.collect_minor_units) == ("Weg 1, 10 X", 200)
 
 
@@ -235,7 +234,8 @@ def test_a_date_has_two_meanings_if_its_file_follows_another_country() -> None:
 
 def test_the_contact_of_a_ride_is_at_the_pickup() -> None:
     assert (
-        parse_job_spec({"address": "x", "contact": "Ann"}, JOB_KIND_RIDE, MORNING).content.pickup.contact_name == "Ann"
+        parse_job_spec({"address": "x", "contact": "Ann"}, pb.JOB_KIND_RIDE, MORNING).content.pickup.contact_name
+        == "Ann"
     )
 
 
@@ -327,11 +327,11 @@ def test_a_damaged_file_gives_orders_or_an_error_about_the_file(content, data) -
 )
 def test_a_ride_has_the_persons_and_wheelchairs_of_its_row(cells: dict[str, str], load: dict[str, int]) -> None:
     (order,) = read_orders(as_csv([["Address", *cells], ["Mill Rd 12", *cells.values()]], ",", "utf-8")).orders
-    ride = parse_job_spec(order.cells, JOB_KIND_RIDE, MORNING)
+    ride = parse_job_spec(order.cells, pb.JOB_KIND_RIDE, MORNING)
     assert {field.name: amount for field, amount in ride.load.ListFields()} == load
 
 
 @pytest.mark.parametrize(("key", "text"), [("persons", "0"), ("persons", "2.5"), ("wheelchairs", "yes")])
 def test_a_ride_without_a_clear_party_is_refused(key: str, text: str) -> None:
     with pytest.raises(InvalidField, match=f"^{key}: "):
-        parse_job_spec({"address": "Mill Rd 12", key: text}, JOB_KIND_RIDE, MORNING)
+        parse_job_spec({"address": "Mill Rd 12", key: text}, pb.JOB_KIND_RIDE, MORNING)

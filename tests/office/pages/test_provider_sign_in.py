@@ -9,7 +9,7 @@ import aiohttp
 import pytest
 from yarl import URL
 
-from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import pb
 from services.calls.bus import MemoryBus
 from services.calls.caller import ME, Caller
 from services.calls.methods import METHOD_TABLE
@@ -105,7 +105,7 @@ async def test_another_origin_can_neither_sign_in_nor_use_the_session(http, idp)
 def test_a_request_may_name_its_caller_without_knowing_the_id(name) -> None:
     admission = AdmissionControl(Tokens(None), Limits(Quotas(), Registry()))
     caller = Caller("client", subject_to_id("auth0|5f7c"))
-    data = job_service_pb.ListJobsRequest(client_id=name)
+    data = pb.ListJobsRequest(client_id=name)
     method = METHOD_TABLE["JobService/ListJobs"]
     call = admission.admit(method, caller, NO_ORIGIN, data.SerializeToString(), None, read_binary)
     assert call.request.client_id == caller.person_id

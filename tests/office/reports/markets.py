@@ -11,9 +11,7 @@ from zoneinfo import ZoneInfo
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
-from gig.v1 import people_service_pb2 as people_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.events_pb2 import Event
+from gig.v1 import pb
 from load_tests.simulation.busy_market import BusyMarket
 from office.reports.evidence import Collector
 from office.reports.report import Report, finish_report
@@ -26,12 +24,12 @@ PARIS = ZoneInfo("Europe/Paris")
 
 
 @cache
-def busy_log(size: Size) -> list[Event]:
+def busy_log(size: Size) -> list[pb.Event]:
     """Return a log with 24 couriers, contests and a change of policy. Do not change it."""
     return log_of(BusyMarket(couriers=24, jobs_an_hour=110, hours=1.5, seed=size(7, 6)), size)
 
 
-def report(log: Iterable[Event], kind: ReportKind = ReportKind.EVALUATION, **request: Any) -> Report:
+def report(log: Iterable[pb.Event], kind: ReportKind = ReportKind.EVALUATION, **request: Any) -> Report:
     collector = Collector(Request(kind=kind, **request))
     for event in log:
         collector.apply(event)
@@ -50,7 +48,7 @@ class Calendar(MarketHarness):
         self.now = int(datetime.fromisoformat(time).replace(tzinfo=PARIS).timestamp()) * SECOND
 
     def offline(self, courier_id: str) -> None:
-        self.do(Command(GoOfflineRequest(courier_id=courier_id)))
+        self.do(Command(pb.GoOfflineRequest(courier_id=courier_id)))
 
     def shift(self, start: str, end: str, *courier_ids: str, jobs: int = 0) -> None:
         """Let couriers work until the end. First each one does some jobs alone."""
@@ -67,5 +65,5 @@ class Calendar(MarketHarness):
             self.offline(courier_id)
 
     def employ(self, person_id: str, status: str) -> None:
-        change = people_pb.SetProfileRequest(person_id=person_id, employment_status=f"EMPLOYMENT_STATUS_{status}")
+        change = pb.SetProfileRequest(person_id=person_id, employment_status=f"EMPLOYMENT_STATUS_{status}")
         self.do(Command(change, caller_id="olu"))

@@ -24,9 +24,7 @@ from dispatcher.log.privacy.old_positions import (
 )
 from dispatcher.measures.catalogue.automation.contests import CONTEST
 from dispatcher.measures.report import compute_reading, serialise_reading
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
-from gig.v1.transparency_service_pb2 import ReviewOutcome
+from gig.v1 import pb
 from office.reports.files import render_file
 from office.reports.request import ReportKind, Status
 from tests.office.reports.markets import PARIS, Calendar, busy_log, report
@@ -97,12 +95,12 @@ def test_a_change_that_leaves_the_floor_as_it_is_has_no_winners_and_no_losers(be
     market = Calendar()
     crew = [f"courier-{number}" for number in range(10)]
     market.policy.floors.append(shift_floor(2300))
-    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
+    market.do(Command(pb.SetPolicyRequest(policy=market.policy, operator_id="olu")))
     market.at(f"2023-11-15T{24 - before}:00")
     for courier_id in crew:
         market.online(courier_id)
     market.at("2023-11-16T00:00")
-    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
+    market.do(Command(pb.SetPolicyRequest(policy=market.policy, operator_id="olu")))
     market.at(f"2023-11-16T0{after}:00")
     for courier_id in crew:
         market.offline(courier_id)
@@ -114,7 +112,7 @@ def test_a_late_top_up_counts_with_its_work_and_a_bonus_when_it_is_booked() -> N
     market = Calendar()
     add_floors(market.policy, "prop22")
     market.policy.floors[-1].rates[0].per_hour = 100_000
-    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
+    market.do(Command(pb.SetPolicyRequest(policy=market.policy, operator_id="olu")))
     market.shift("2023-11-15T08:00", "2023-11-15T09:00", "bo", jobs=1)
     market.wait(15 * 86_400)
     market.do(intervention("adjust_pay", "bo", adjustment={"minor_units": 70}, **BY))
@@ -130,7 +128,7 @@ def test_a_change_of_the_time_zone_loses_no_work(zone: str) -> None:
     market.shift("2023-11-15T08:00", "2023-11-15T22:00", "bo")
     market.at("2023-11-15T23:30")
     market.policy.time_zone = zone
-    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
+    market.do(Command(pb.SetPolicyRequest(policy=market.policy, operator_id="olu")))
     market.shift("2023-11-18T08:00", "2023-11-18T09:00", "bo")
     figures = report(market.log, until=FIRST).figures
     assert (figures.total.online_hours, figures.working_days, len(figures.changes)) == (14, 1, 1)
@@ -153,7 +151,7 @@ def test_each_contest_counts_with_its_outcome_and_its_time(size: Size) -> None:
     decided = [event.review_decided.review for event in busy_log(size) if event.review_decided.review.kind == CONTEST]
     counts = report(busy_log(size)).figures.counts
     opened = sum(event.review_opened.review.kind == CONTEST for event in busy_log(size))
-    outcomes = Counter(f"score/{value_name(ReviewOutcome, review.outcome)}" for review in decided)
+    outcomes = Counter(f"score/{value_name(pb.ReviewOutcome, review.outcome)}" for review in decided)
     assert decided
     assert counts["contests"] == {"score/opened": opened, **outcomes}
     assert counts["replies"] == {
@@ -195,7 +193,7 @@ def test_erasure_and_retention_change_neither_the_hash_nor_a_figure(data, share,
 def test_one_cent_more_pay_changes_the_hash(size: Size) -> None:
     log = [copy_message(event) for event in busy_log(size)]
     completed = next(event.job_completed for event in log if event.HasField("job_completed"))
-    next(leg for leg in completed.postings.legs if leg.account == types_pb.ACCOUNT_COURIER).minor_units += 1
+    next(leg for leg in completed.postings.legs if leg.account == pb.ACCOUNT_COURIER).minor_units += 1
     assert report(log).evidence.digest() != report(busy_log(size)).evidence.digest()
 
 
@@ -205,7 +203,7 @@ def test_later_work_leaves_the_hash_of_a_closed_period_unchanged() -> None:
     before = report(market.log, until=FIRST).evidence
     market.shift("2023-11-17T08:00", "2023-11-17T12:00", "cy", "bo", jobs=1)
     market.policy.notice.operator_name = "Couriers of the Seine"
-    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
+    market.do(Command(pb.SetPolicyRequest(policy=market.policy, operator_id="olu")))
     after = report(market.log, until=FIRST).evidence
     assert (after.digest(), after.policy.notice.operator_name) == (before.digest(), "Couriers of the Seine")
     assert before.open_us == 110 * HOUR_US // 60  # from the end of the job at 22:10

@@ -13,9 +13,7 @@ from hypothesis import strategies as st
 
 from dispatcher.core.commands import Command
 from dispatcher.core.times import timestamp
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1 import pb
 from office.reports.evidence import Person
 from office.reports.figures import group_people
 from office.reports.files import render_file
@@ -112,18 +110,18 @@ def test_a_small_market_says_so_and_gives_an_authority_the_totals() -> None:
     assert b"Fewer than ten people completed a job" in render_file(small, "html", "en")
 
 
-def one_offer(idle_weight: float, solver: int = policy_pb.SOLVER_UNSPECIFIED) -> Calendar:
+def one_offer(idle_weight: float, solver: int = pb.SOLVER_UNSPECIFIED) -> Calendar:
     """Return a market with one offer: to a near courier, or to one who is a little further and has waited an hour."""
     market = Calendar()
-    market.policy.matching.weights.CopyFrom(policy_pb.CostWeights(pickup_time=1, courier_waiting=idle_weight))
+    market.policy.matching.weights.CopyFrom(pb.CostWeights(pickup_time=1, courier_waiting=idle_weight))
     market.policy.matching.solver = solver or market.policy.matching.solver
-    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
+    market.do(Command(pb.SetPolicyRequest(policy=market.policy, operator_id="olu")))
     market.at("2023-11-15T08:00")
     market.online("patient", north(400))
     market.at("2023-11-15T08:10")
     market.online("near", north(100))
     for number in range(8):
-        market.online(f"walker-{number}", vehicle_type=types_pb.VEHICLE_TYPE_FOOT)
+        market.online(f"walker-{number}", vehicle_type=pb.VEHICLE_TYPE_FOOT)
     market.at("2023-11-15T08:10:01")
     market.place()
     market.round()
@@ -140,24 +138,24 @@ def test_the_importance_of_a_parameter_comes_from_real_offers_and_not_from_its_w
 
 
 def test_no_importance_is_claimed_for_a_solver_that_ignores_the_parameters_or_for_earlier_weights() -> None:
-    assert report(one_offer(0.5, policy_pb.SOLVER_GREEDY_NEAREST).log, ReportKind.NOTICE).figures.terms == []
+    assert report(one_offer(0.5, pb.SOLVER_GREEDY_NEAREST).log, ReportKind.NOTICE).figures.terms == []
     market = one_offer(0.5)
     market.policy.notice.contact = "Desk 3"
-    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
+    market.do(Command(pb.SetPolicyRequest(policy=market.policy, operator_id="olu")))
     assert report(market.log, ReportKind.NOTICE).figures.terms
     market.policy.matching.weights.pickup_time = 2
-    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
+    market.do(Command(pb.SetPolicyRequest(policy=market.policy, operator_id="olu")))
     assert b"could not be measured" in render_file(report(market.log, ReportKind.NOTICE), "html", "en")
 
 
 def test_the_notice_names_the_contact_and_an_announced_change_until_it_takes_effect() -> None:
     market = Calendar()
     market.policy.notice.contact = "Desk <b>3</b>"
-    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
+    market.do(Command(pb.SetPolicyRequest(policy=market.policy, operator_id="olu")))
     market.policy.pays[0].base = 777
     market.do(
         Command(
-            SetPolicyRequest(
+            pb.SetPolicyRequest(
                 policy=market.policy, operator_id="olu", effective_time=timestamp(market.now + 86_400 * 10**6)
             )
         )

@@ -20,11 +20,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.roles import Role
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import queries
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, GoOnlineRequest, ReportProgressRequest
-from gig.v1.job_service_pb2 import PlaceJobRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1 import pb
 from office.reports import handlers
 from office.reports.request import ReportKind
 from services.cli.main import app
@@ -57,25 +53,23 @@ async def work(market: HandMarket, couriers: int) -> None:
     for number in range(couriers):
         courier_id = f"courier-{MARK}-{number}"
         job_id = f"job-{market.clock.now()}"
-        await do(Command(GoOnlineRequest(courier_id=courier_id, online=go_online(HERE))))
-        await do(Command(PlaceJobRequest(client_id=f"client-{MARK}-{number}", spec=spec()), item_id=job_id))
+        await do(Command(pb.GoOnlineRequest(courier_id=courier_id, online=go_online(HERE))))
+        await do(Command(pb.PlaceJobRequest(client_id=f"client-{MARK}-{number}", spec=spec()), item_id=job_id))
         await market.round()
         offer_id = queries.job(market.host.runtime.market, job_id).offer_id
-        answer = courier_pb.OfferAnswer(offer_id=offer_id, answer=courier_pb.ANSWER_ACCEPT)
-        await do(Command(AnswerOfferRequest(courier_id=courier_id, answer=answer)))
+        answer = pb.OfferAnswer(offer_id=offer_id, answer=pb.ANSWER_ACCEPT)
+        await do(Command(pb.AnswerOfferRequest(courier_id=courier_id, answer=answer)))
         for step in ("PICKED_UP", "COMPLETED"):
-            progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}")
-            await do(Command(ReportProgressRequest(courier_id=courier_id, progress=progress)))
+            progress = pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}")
+            await do(Command(pb.ReportProgressRequest(courier_id=courier_id, progress=progress)))
             market.clock.wait(400)
-        await do(Command(GoOfflineRequest(courier_id=courier_id)))
+        await do(Command(pb.GoOfflineRequest(courier_id=courier_id)))
 
 
 async def get(
     market: HandMarket, role: str, kind: str, form: str = "json", language: str = "en", **months: str
-) -> transparency_pb.GetReportResponse:
-    request = transparency_pb.GetReportRequest(
-        kind=f"REPORT_KIND_{kind.upper()}", format=f"REPORT_FORMAT_{form.upper()}", **months
-    )
+) -> pb.GetReportResponse:
+    request = pb.GetReportRequest(kind=f"REPORT_KIND_{kind.upper()}", format=f"REPORT_FORMAT_{form.upper()}", **months)
     metadata = *caller(role, f"reader-{MARK}"), ("accept-language", language)
     return await market.transparency.GetReport(request, metadata=metadata)
 
@@ -118,12 +112,12 @@ async def test_couriers_share_a_notice_until_the_rules_change_or_an_hour_has_pas
     chosen = queries.policy(market.host.runtime.market)
     later_us = market.clock.now() + 86_400 * SECOND
     stamps = [await after(None)]
-    assert await after(Command(GoOnlineRequest(courier_id="bo", online=go_online(HERE)))) == stamps[0]
+    assert await after(Command(pb.GoOnlineRequest(courier_id="bo", online=go_online(HERE)))) == stamps[0]
     market.clock.wait(3600)
     stamps.append(await after(None))
-    stamps.append(await after(Command(SetPolicyRequest(policy=chosen, operator_id="olu"))))
+    stamps.append(await after(Command(pb.SetPolicyRequest(policy=chosen, operator_id="olu"))))
     stamps.append(
-        await after(Command(SetPolicyRequest(policy=chosen, operator_id="olu", effective_time=timestamp(later_us))))
+        await after(Command(pb.SetPolicyRequest(policy=chosen, operator_id="olu", effective_time=timestamp(later_us))))
     )
     assert len(set(stamps)) == 4
     with pytest.raises(grpc.aio.AioRpcError, match="last_month: must be empty"):

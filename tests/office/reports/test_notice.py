@@ -13,9 +13,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.notice import find_changed_sentences
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1 import pb
 from office.reports.layout.parts import Alert, Block, TableBlock
 from office.reports.pages.document import build_document
 from office.reports.pages.shortfalls import find_shortfalls
@@ -27,7 +25,7 @@ from tests.support.kit import MarketHarness, north
 
 # These only describe the policy, and no rule reads them.
 LABELS = ("name", "market_name", "office_phone", "description", "sources")
-PATHS = [path for path in paths_of(policy_pb.Policy.DESCRIPTOR) if path.fields[0].name not in LABELS]
+PATHS = [path for path in paths_of(pb.Policy.DESCRIPTOR) if path.fields[0].name not in LABELS]
 # The table of all parameters is not enough for these: they need sentences in the courier's language.
 IN_SENTENCES = ("matching.weights.", "pays.", "expenses.", "employment.hourly_wage", "surge.pass_through", "notice")
 # Days are also valid as names and as other texts.
@@ -49,7 +47,7 @@ def rows_of(blocks: list[Block], column: str) -> list[Any]:
 def with_surcharges() -> Report:
     chosen = policy.load("delivery")
     extras = {"zone_prices": [{"amount": 5}], "distance_bands": [{"amount": 5}], "urgent_within": {"seconds": 60}}
-    chosen.pays[0].MergeFrom(policy_pb.Tariff(per_parcel=5, per_kg=5, urgent=5, **extras))
+    chosen.pays[0].MergeFrom(pb.Tariff(per_parcel=5, per_kg=5, urgent=5, **extras))
     return report(MarketHarness(chosen).log, ReportKind.NOTICE)
 
 
@@ -83,7 +81,7 @@ def after_an_offer() -> MarketHarness:
     for number in range(10):
         harness.online(f"courier-{number}", north(500 * number))
     harness.now += SECOND
-    harness.place(kind=types_pb.JOB_KIND_DELIVERY, pickup_after=timestamp(harness.now))
+    harness.place(kind=pb.JOB_KIND_DELIVERY, pickup_after=timestamp(harness.now))
     harness.round()
     return harness
 
@@ -101,7 +99,7 @@ def test_offers_from_before_a_floor_changed_a_weight_are_not_measured() -> None:
     harness = after_an_offer()
     chosen = policy.load("fairwork")
     chosen.matching.CopyFrom(policy.load("delivery").matching)
-    harness.do(Command(SetPolicyRequest(policy=chosen, operator_id="olu")))
+    harness.do(Command(pb.SetPolicyRequest(policy=chosen, operator_id="olu")))
     found = report(harness.log, ReportKind.NOTICE)
     assert not found.figures.terms
     assert "extra driving adds 1.2 seconds" in str(blocks_of(found))
@@ -111,7 +109,7 @@ def test_an_announced_change_is_listed_even_if_no_sentence_changes() -> None:
     harness = MarketHarness(policy.load("plain"))
     coming = policy.apply_changes(policy.load("plain"), "surge.cap_percent = 150")
     harness.do(
-        Command(SetPolicyRequest(policy=coming, operator_id="olu", effective_time=timestamp(harness.now + SECOND)))
+        Command(pb.SetPolicyRequest(policy=coming, operator_id="olu", effective_time=timestamp(harness.now + SECOND)))
     )
     (row,) = rows_of(blocks_of(report(harness.log, ReportKind.NOTICE)), "New value")
     assert row[:3] == ["surge.cap_percent", "250 %", "150 %"]
@@ -163,6 +161,6 @@ def test_a_document_has_the_present_and_coming_rates_of_a_floor_and_no_past_one(
     )
     if is_announced:
         soon = timestamp(harness.now + SECOND)
-        harness.do(Command(SetPolicyRequest(policy=chosen, operator_id="olu", effective_time=soon)))
+        harness.do(Command(pb.SetPolicyRequest(policy=chosen, operator_id="olu", effective_time=soon)))
     text = str(blocks_of(report(harness.log, kind)))
     assert [rate in text for rate in ("$1.111", "$2.222", "$3.333")] == [False, True, True]

@@ -18,9 +18,7 @@ from dispatcher.log.sql import query
 from dispatcher.log.store import LogReader, LogStore
 from dispatcher.log.tree.stored import seal_in_process
 from dispatcher.measures import Measures
-from gig.v1.events_pb2 import Event
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
-from gig.v1.transparency_service_pb2 import GetReportResponse
+from gig.v1 import pb
 from office.reports.files import render_file
 from office.reports.handlers import draft_in_process
 from office.reports.request import ReportKind, Request
@@ -33,7 +31,7 @@ from tests.support.market.operations import restrict
 JUNE = {"since": date(2026, 6, 1), "until": date(2026, 6, 30)}
 
 
-async def stored(pool, log: list[Event], every: int, saved: Callable[[Measures], str] = Measures.to_json) -> str:
+async def stored(pool, log: list[pb.Event], every: int, saved: Callable[[Measures], str] = Measures.to_json) -> str:
     """Store a log with a snapshot after each ``every`` events, and return the id of its market."""
     store = LogStore(pool, uuid4().hex)
     measures = Measures()
@@ -49,7 +47,7 @@ async def stored(pool, log: list[Event], every: int, saved: Callable[[Measures],
 async def by_server(dsn: str, market_id: str, **period: date) -> bytes:
     request = Request(kind=ReportKind.EVALUATION, **period)
     response = await asyncio.to_thread(draft_in_process, dsn, market_id, request, "json", "en")
-    return GetReportResponse.FromString(response).content
+    return pb.GetReportResponse.FromString(response).content
 
 
 async def by_command(dsn: str, market_id: str, **period: date) -> bytes:
@@ -62,11 +60,11 @@ async def gig(dsn: str, market_id: str, *arguments: str):
     return await asyncio.to_thread(CliRunner().invoke, app(), ["report", *arguments, *log], catch_exceptions=False)
 
 
-def from_all(log: list[Event], **period: date) -> bytes:
+def from_all(log: list[pb.Event], **period: date) -> bytes:
     return render_file(report(log, **period), "json", "en")
 
 
-def steady(weeks: int, weeks_after: int = 10) -> list[Event]:
+def steady(weeks: int, weeks_after: int = 10) -> list[pb.Event]:
     """Return a log with a shift every other week, from some weeks before June until some after its start."""
     market = Calendar()
     for day in (JUNE["since"] + timedelta(weeks=week) for week in range(-weeks, weeks_after, 2)):
@@ -80,7 +78,7 @@ def counts(monkeypatch) -> list[int]:
     counts = []
     event_of = LogReader.parse_event
 
-    def counted(*row) -> Event:
+    def counted(*row) -> pb.Event:
         counts[-1] += 1
         return event_of(*row)
 
@@ -117,24 +115,24 @@ async def test_a_month_whose_snapshots_are_deleted_takes_no_more_events_as_years
     assert len(steady(10, 5)) < counts[0] == counts[1] < len(steady(10))
 
 
-def eventful() -> list[Event]:
+def eventful() -> list[pb.Event]:
     """Return a log in which events long before and after June matter for June."""
     market = Calendar()
     market.employ("bo", "MEMBER")
     market.shift("2024-01-10T00:10", "2024-01-10T12:00", "di", "cy", "bo", jobs=1)
     market.policy.time_zone = "Pacific/Kiritimati"
     market.policy.floors.append(shift_floor(2300))
-    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
+    market.do(Command(pb.SetPolicyRequest(policy=market.policy, operator_id="olu")))
     market.shift("2026-05-20T18:00", "2026-05-20T22:00", "eve", "bo", jobs=1)
     later = timestamp(market.now + 90 * DAY_US)
-    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu", effective_time=later)))
+    market.do(Command(pb.SetPolicyRequest(policy=market.policy, operator_id="olu", effective_time=later)))
     market.shift("2026-05-30T20:00", "2026-05-31T20:00", "bo", jobs=1)
     market.shift("2026-06-10T08:00", "2026-06-10T12:00", "cy", "eve", "flo", jobs=1)
     restrict(market, 60, "di")
     market.shift("2026-07-10T08:00", "2026-07-10T12:00", "gus")
     market.employ("cy", "EMPLOYEE")
     market.policy.notice.operator_name = "Couriers of the Seine"
-    market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
+    market.do(Command(pb.SetPolicyRequest(policy=market.policy, operator_id="olu")))
     market.shift("2026-08-10T08:00", "2026-08-10T12:00", "gus")
     return market.log
 

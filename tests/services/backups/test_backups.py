@@ -26,7 +26,7 @@ from dispatcher.log import proof_files
 from dispatcher.log.backup import BackupError
 from dispatcher.log.files import write_log
 from dispatcher.log.store import LogStore, open_pool
-from gig.v1.events_pb2 import Event
+from gig.v1 import pb
 from services.backups import restoring, schedule, writing
 from services.backups.dumps import split_password
 from services.backups.folder import date_backups, list_backups, select_kept
@@ -47,7 +47,7 @@ class Site:
 
     postgres: EmbeddedPostgres
     root: Path
-    log: list[Event]
+    log: list[pb.Event]
     job_id: str
     dsn: str = ""
     databases: list[str] = field(default_factory=list)

@@ -6,10 +6,7 @@ import pytest
 from google.protobuf.empty_pb2 import Empty
 
 from dispatcher.core.errors import NotAllowed
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pb
 from services.calls.call import EVERYBODY, Call
 from services.calls.caller import Caller
 
@@ -21,20 +18,20 @@ def call(method: str, caller: Caller, request: object = None) -> Call:
 
 
 def test_an_answer_about_the_person_whom_the_request_names_is_an_access_to_their_data() -> None:
-    asked = call("CourierService/GetCourier", OLU, courier_pb.GetCourierRequest(courier_id="bo"))
+    asked = call("CourierService/GetCourier", OLU, pb.GetCourierRequest(courier_id="bo"))
     assert asked.take_accesses() == ["bo"]
     assert asked.take_accesses() == [], "it is recorded once"
 
 
 def test_an_answer_about_a_person_whom_the_method_looks_up_is_an_access_to_their_data() -> None:
-    asked = call("JobService/GetJob", OLU, job_service_pb.GetJobRequest(job_id="job"))
+    asked = call("JobService/GetJob", OLU, pb.GetJobRequest(job_id="job"))
     asked.authorize("ann")
     asked.authorize("ann")
     assert asked.take_accesses() == ["ann"]
 
 
 def test_each_person_in_a_later_answer_of_a_stream_is_recorded() -> None:
-    watch = call("JobService/WatchJob", OLU, job_service_pb.WatchJobRequest(job_id="job"))
+    watch = call("JobService/WatchJob", OLU, pb.WatchJobRequest(job_id="job"))
     watch.authorize("ann")
     assert watch.take_accesses() == ["ann"]
     assert watch.take_accesses() == []
@@ -49,15 +46,15 @@ def test_an_answer_that_names_nobody_counts_as_access_to_everybody() -> None:
 
 
 def test_an_answer_is_an_access_to_the_data_of_everybody_whom_it_names() -> None:
-    asked = call("CourierService/GetCourier", OLU, courier_pb.GetCourierRequest(courier_id="bo"))
-    answer = courier_pb.GetCourierResponse(jobs=[job_pb.Job(client_id="ann"), job_pb.Job(client_id="cy")])
+    asked = call("CourierService/GetCourier", OLU, pb.GetCourierRequest(courier_id="bo"))
+    answer = pb.GetCourierResponse(jobs=[pb.Job(client_id="ann"), pb.Job(client_id="cy")])
     answer.offer.reason.alternatives.add(courier_id="another courier (1)")
     assert asked.take_accesses(answer) == ["bo", "ann", "cy"]
     reviews = call("OversightService/ListReviews", Caller("reviewer", "rae"))
-    page = oversight_pb.ListReviewsResponse()
+    page = pb.ListReviewsResponse()
     page.reviews.add(subject_id="bo", claimed_by="rae").rating.rater_id = "ann"
     assert reviews.take_accesses(page) == ["bo", "ann"]
-    assert call("OversightService/ListReviews", OLU).take_accesses(oversight_pb.ListReviewsResponse()) == []
+    assert call("OversightService/ListReviews", OLU).take_accesses(pb.ListReviewsResponse()) == []
 
 
 def test_people_read_their_own_data_without_a_record() -> None:

@@ -11,8 +11,7 @@ from google.protobuf.json_format import ParseDict
 from dispatcher.core.messages import walk_fields
 from dispatcher.core.validation.json_values import AS_STRINGS
 from dispatcher.market import Market
-from gig.v1.operations_service_pb2 import InterveneRequest, PinSeriesRequest
-from gig.v1.transparency_service_pb2 import InterventionKind
+from gig.v1 import pb
 from services.calls.access import PRIVILEGED
 from services.calls.kinds import KINDS, find_unused_fields
 from services.calls.methods import METHOD_TABLE
@@ -75,8 +74,8 @@ def test_each_kind_rejects_exactly_the_fields_outside_its_row(message_class) -> 
 
 
 def test_every_row_belongs_to_a_kind_that_can_be_requested() -> None:
-    for name in KINDS[InterveneRequest].details:
-        assert Market.has_rule(InterventionKind.Value(f"INTERVENTION_KIND_{name}")), name
+    for name in KINDS[pb.InterveneRequest].details:
+        assert Market.has_rule(pb.InterventionKind.Value(f"INTERVENTION_KIND_{name}")), name
 
 
 @pytest.mark.parametrize(
@@ -93,9 +92,11 @@ def test_every_row_belongs_to_a_kind_that_can_be_requested() -> None:
 )
 def test_the_edge_names_the_field(kind: str, details: dict, error: str) -> None:
     common = {"request_id": "1", "operator_id": "olu", "reason": "A test.", "job_ids": ["job"]}
-    assert error in validate_to_status(InterveneRequest(kind=f"INTERVENTION_KIND_{kind}", **common, **details)).message
+    assert (
+        error in validate_to_status(pb.InterveneRequest(kind=f"INTERVENTION_KIND_{kind}", **common, **details)).message
+    )
 
 
 def test_evidence_is_rejected_unless_the_courier_has_agreed() -> None:
-    request = PinSeriesRequest(assignment={"mode": "ASSIGNMENT_MODE_OFFER", "evidence": "by phone"})
+    request = pb.PinSeriesRequest(assignment={"mode": "ASSIGNMENT_MODE_OFFER", "evidence": "by phone"})
     assert [field for field, _ in find_unused_fields(request)] == ["assignment.evidence"]

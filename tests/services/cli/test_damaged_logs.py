@@ -16,7 +16,7 @@ from dispatcher.core.messages import copy_message
 from dispatcher.log.files import write_log
 from dispatcher.log.store import LogStore
 from dispatcher.market import queries
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.cli.main import app
 from services.local.postgres import EmbeddedPostgres
 from services.worker.recovery import restoring
@@ -38,28 +38,28 @@ PLACE = next(event.sequence for event in DAY.log if event.HasField("job_placed")
 _numbers = itertools.count()
 
 
-def emptied(event: events_pb.Event) -> None:
+def emptied(event: pb.Event) -> None:
     event.ClearField("job_placed")
 
 
-def unknown(event: events_pb.Event) -> None:
+def unknown(event: pb.Event) -> None:
     """Make the event one of a kind that only a later version knows."""
     event.ClearField("job_placed")
     event.MergeFromString(b"\xfa\x3f\x01A")
 
 
-def out_of_time(event: events_pb.Event) -> None:
+def out_of_time(event: pb.Event) -> None:
     event.time.seconds = 2**62
 
 
-def before_1970(event: events_pb.Event) -> None:
+def before_1970(event: pb.Event) -> None:
     event.time.seconds = -1
 
 
 GO_BACK = "go back to the version of gig-dispatch that wrote it"
 REMEDY = f"{GO_BACK}, or restore a backup with gig restore --until {PLACE - 1},"
 # Damages that no reader accepts, and a part of the message about each.
-UNUSABLE: dict[Callable[[events_pb.Event], None], str] = {
+UNUSABLE: dict[Callable[[pb.Event], None], str] = {
     emptied: f"has no content: {REMEDY}",
     unknown: "was written by a newer version of gig-dispatch: upgrade",
     out_of_time: f"has a time before 1970 or after 2199: {REMEDY}",
@@ -67,19 +67,19 @@ UNUSABLE: dict[Callable[[events_pb.Event], None], str] = {
 }
 
 
-def unknown_job(event: events_pb.Event) -> None:
+def unknown_job(event: pb.Event) -> None:
     event.job_placed.job.job_id = "another"
 
 
-def with_nul(event: events_pb.Event) -> None:
+def with_nul(event: pb.Event) -> None:
     event.job_placed.job.client_id = "a\0b"
 
 
-def unknown_enum(event: events_pb.Event) -> None:
+def unknown_enum(event: pb.Event) -> None:
     event.job_placed.job.state = 2**31 - 1
 
 
-def damaged(damage: Callable[[events_pb.Event], None]) -> list[events_pb.Event]:
+def damaged(damage: Callable[[pb.Event], None]) -> list[pb.Event]:
     log = [copy_message(event) for event in DAY.log]
     damage(log[PLACE - 1])
     return log
@@ -137,7 +137,7 @@ async def gig(postgres: EmbeddedPostgres, *command: str) -> Result:
     return await asyncio.to_thread(CLI.invoke, APP, [*command, "--database-url", postgres.dsn])
 
 
-def backup(folder: Path, log: list[events_pb.Event]) -> str:
+def backup(folder: Path, log: list[pb.Event]) -> str:
     """Write a backup of version 0.3.0 with one file, and return the name of its market."""
     market = f"damaged-{next(_numbers)}"
     write_log(folder / f"{market}-{1:012d}-{len(log):012d}.log.gz", log)

@@ -13,7 +13,7 @@ from typer.testing import CliRunner, Result
 
 from dispatcher import policy
 from dispatcher.core.money import DIGITS
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from office.pages.base_map import open_base_maps
 from services.cli.main import app
 from services.cli.server import init
@@ -44,7 +44,7 @@ def terminal(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_the_files_are_valid_for_any_city_currency_and_prices(
     city: str, currency: str, kind: Kind, amounts: tuple[int, int, int, int]
 ) -> None:
-    goods = types_pb.GOODS_MEAL if kind == "delivery" else types_pb.GOODS_UNSPECIFIED
+    goods = pb.GOODS_MEAL if kind == "delivery" else pb.GOODS_UNSPECIFIED
     price, price_per_km, base_pay, pay_per_km = amounts
     choices = Choices(
         city=city,
@@ -88,16 +88,14 @@ def test_it_suggests_what_suits_the_city_and_asks_again_after_a_bad_reply(tmp_pa
     written = policy.load(found.policy)
     assert (written.time_zone, written.currency_code, written.tax_basis_points) == ("Asia/Tokyo", "JPY", 1000)
     assert [(one.base, one.per_km) for one in (*written.fares, *written.pays)] == [(500, 100), (360, 73)]
-    assert [row.vehicle_type for row in written.capacities] == [types_pb.VEHICLE_TYPE_CAR]
+    assert [row.vehicle_type for row in written.capacities] == [pb.VEHICLE_TYPE_CAR]
     assert written.payments.rides_paid_in_car
     assert (written.market_name, written.office_phone) == ("Sakura Cabs", "+81 3 1234")
     assert (found.map_centre, found.roads) == ("35.65,139.73", None)
     assert (found.backups, "Backups are turned off" in done.output) == (None, True)
 
 
-@pytest.mark.parametrize(
-    ("options", "goods"), [((), types_pb.GOODS_EXPRESS), (("--goods", "meals"), types_pb.GOODS_MEAL)]
-)
+@pytest.mark.parametrize(("options", "goods"), [((), pb.GOODS_EXPRESS), (("--goods", "meals"), pb.GOODS_MEAL)])
 def test_the_policy_names_the_goods_and_can_estimate_meals(
     tmp_path: Path, options: tuple[str, ...], goods: int
 ) -> None:
@@ -116,8 +114,8 @@ def test_the_policy_has_the_office_s_phone_number_if_it_is_one(tmp_path: Path) -
 def test_it_asks_for_the_goods_and_suggests_cargo_bikes_for_parcels(tmp_path: Path) -> None:
     assert gig("init", tmp_path, *OPTIONS[:10], replies="parcels" + "\n" * 11).exit_code == 0
     written = policy.load(str(tmp_path / "policy.toml"))
-    assert written.jobs.goods == types_pb.GOODS_PARCEL
-    assert [row.vehicle_type for row in written.capacities] == [types_pb.VEHICLE_TYPE_CARGO_BIKE]
+    assert written.jobs.goods == pb.GOODS_PARCEL
+    assert [row.vehicle_type for row in written.capacities] == [pb.VEHICLE_TYPE_CARGO_BIKE]
 
 
 @pytest.mark.usefixtures("terminal")

@@ -10,11 +10,7 @@ from typer.testing import CliRunner
 
 from dispatcher.core.commands import Command
 from dispatcher.log.files import write_log
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.pay_service_pb2 import AddTipRequest
+from gig.v1 import pb
 from services.cli.main import app
 from tests.support.kit import MarketHarness
 
@@ -24,17 +20,17 @@ def worked() -> MarketHarness:
     harness = MarketHarness()
     harness.online()
     harness.serve()
-    harness.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=300)))
+    harness.do(Command(pb.AddTipRequest(client_id="ann", job_id="job", minor_units=300)))
     harness.place("second")
     harness.round()
     harness.answer(harness.job("second").offer_id)
     harness.wait(200)
-    harness.do(Command(CancelJobRequest(job_id="second", client_id="ann")))
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.CancelJobRequest(job_id="second", client_id="ann")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     return harness
 
 
-def run(events: list[events_pb.Event], folder: Path, *options: str):
+def run(events: list[pb.Event], folder: Path, *options: str):
     path = folder / "day.log"
     write_log(path, events)
     return CliRunner().invoke(app(), ["ledger", "check", str(path), *options])
@@ -55,32 +51,32 @@ def test_a_valid_log_balances_to_zero(tmp_path) -> None:
     assert "total" in shown
 
 
-def completed(events: list[events_pb.Event]) -> types_pb.Postings:
+def completed(events: list[pb.Event]) -> pb.Postings:
     return next(event.job_completed.postings for event in events if event.HasField("job_completed"))
 
 
-def skim(events: list[events_pb.Event]) -> None:
+def skim(events: list[pb.Event]) -> None:
     """Move a cent from the courier to the platform."""
     legs = completed(events).legs
-    next(leg for leg in legs if leg.account == types_pb.ACCOUNT_COURIER).minor_units -= 1
-    next(leg for leg in legs if leg.account == types_pb.ACCOUNT_PLATFORM).minor_units += 1
+    next(leg for leg in legs if leg.account == pb.ACCOUNT_COURIER).minor_units -= 1
+    next(leg for leg in legs if leg.account == pb.ACCOUNT_PLATFORM).minor_units += 1
 
 
-def lose(events: list[events_pb.Event]) -> None:
+def lose(events: list[pb.Event]) -> None:
     completed(events).legs[0].minor_units += 1
 
 
-def hide(events: list[events_pb.Event]) -> None:
-    next(leg for leg in completed(events).legs if leg.account == types_pb.ACCOUNT_COURIER).ClearField("why")
+def hide(events: list[pb.Event]) -> None:
+    next(leg for leg in completed(events).legs if leg.account == pb.ACCOUNT_COURIER).ClearField("why")
 
 
-def convert(events: list[events_pb.Event]) -> None:
+def convert(events: list[pb.Event]) -> None:
     completed(events).currency_code = "EUR"
 
 
-def keep_the_tip(events: list[events_pb.Event]) -> None:
+def keep_the_tip(events: list[pb.Event]) -> None:
     legs = next(event.tip_added.postings.legs for event in events if event.HasField("tip_added"))
-    legs[1].account = types_pb.ACCOUNT_PLATFORM
+    legs[1].account = pb.ACCOUNT_PLATFORM
     legs[1].holder_id = ""
 
 

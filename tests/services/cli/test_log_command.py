@@ -19,11 +19,7 @@ from dispatcher.log.audit import find_acts
 from dispatcher.log.files import read_log, write_log
 from dispatcher.log.privacy.pseudonyms import InvalidKey, Pseudonyms
 from dispatcher.market import Market, queries
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1.job_service_pb2 import PlaceJobRequest
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest, SetBlockRequest
+from gig.v1 import pb
 from services.cli.main import app
 from tests.support.kit import SECRET, MarketHarness, call_by, spec
 from tests.support.logs import violations
@@ -37,37 +33,37 @@ def worked() -> MarketHarness:
     harness.online("bo-the-courier")
     request = call_by("ann-the-client", "place-1")
     harness.do(
-        Command(PlaceJobRequest(client_id="ann-the-client", spec=bench_spec()), item_id="job", request_key=request)
+        Command(pb.PlaceJobRequest(client_id="ann-the-client", spec=bench_spec()), item_id="job", request_key=request)
     )
     harness.round()
     harness.answer(harness.job().offer_id, "bo-the-courier")
     for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
         harness.progress(step, "job", "bo-the-courier")
 
-    rating = rating_pb.RateJobRequest(
+    rating = pb.RateJobRequest(
         job_id="job", rater=1, rater_id="ann-the-client", stars=1, comment="rude words", tags=["safety"]
     )
     harness.do(Command(rating))
 
     harness.do(
         Command(
-            SetBlockRequest(
+            pb.SetBlockRequest(
                 client_id="ann-the-client", courier_id="bo-the-courier", blocked=True, operator_id="olu", reason="asked"
             )
         )
     )
     review_id = next(iter(queries.reviews(harness.market)))
-    harness.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
+    harness.do(Command(pb.ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
     harness.do(
-        Command(DecideReviewRequest(reviewer_id="ria", review_id=review_id, outcome=1, reason="heard both sides"))
+        Command(pb.DecideReviewRequest(reviewer_id="ria", review_id=review_id, outcome=1, reason="heard both sides"))
     )
 
     harness.do(
-        Command(OpenReviewRequest(operator_id="olu", subject_id="bo-the-courier", statement="a second complaint"))
+        Command(pb.OpenReviewRequest(operator_id="olu", subject_id="bo-the-courier", statement="a second complaint"))
     )
     harness.do(
         Command(
-            events_pb.DataAccessed(
+            pb.DataAccessed(
                 reader_id="olu", role="operator", method="CourierService/GetCourier", subject_ids=("bo-the-courier",)
             )
         )
@@ -81,7 +77,7 @@ def bench_spec():
     return made
 
 
-def log_command(folder: Path, command: str, events: list[events_pb.Event], *options: str) -> Result:
+def log_command(folder: Path, command: str, events: list[pb.Event], *options: str) -> Result:
     write_log(folder / "day.log", events)
     return CliRunner().invoke(app(), ["log", command, str(folder / "day.log"), *options])
 
@@ -123,20 +119,20 @@ def test_an_acknowledgement_that_is_missing_from_the_log_is_reported(tmp_path, l
     assert message in outcome.stderr
 
 
-def double(events: list[events_pb.Event]) -> None:
+def double(events: list[pb.Event]) -> None:
     """Create two jobs from one request."""
-    twin = events_pb.Event.FromString(next(e for e in events if e.HasField("job_placed")).SerializeToString())
+    twin = pb.Event.FromString(next(e for e in events if e.HasField("job_placed")).SerializeToString())
     twin.job_placed.job.job_id = "twin"
     events.append(twin)
 
 
-def unbalance(events: list[events_pb.Event]) -> None:
+def unbalance(events: list[pb.Event]) -> None:
     next(e for e in events if e.HasField("job_completed")).job_completed.postings.legs[0].minor_units += 1
 
 
-def answer_again(events: list[events_pb.Event]) -> None:
+def answer_again(events: list[pb.Event]) -> None:
     answered = next(e for e in events if e.HasField("offer_answered"))
-    events.append(events_pb.Event.FromString(answered.SerializeToString()))
+    events.append(pb.Event.FromString(answered.SerializeToString()))
 
 
 @pytest.mark.parametrize(
@@ -147,9 +143,7 @@ def answer_again(events: list[events_pb.Event]) -> None:
         (answer_again, "is not open for this courier"),
     ],
 )
-def test_faults_of_a_log_are_reported_by_event(
-    tmp_path, harm: Callable[[list[events_pb.Event]], None], message: str
-) -> None:
+def test_faults_of_a_log_are_reported_by_event(tmp_path, harm: Callable[[list[pb.Event]], None], message: str) -> None:
     events = worked().log
     harm(events)
     for number, event in enumerate(events, start=1):
@@ -207,14 +201,14 @@ def test_each_event_is_shown_in_a_short_line_with_its_job_or_courier(tmp_path) -
 
 
 def test_announced_policies_and_each_human_of_a_decision_are_acts() -> None:
-    announced = events_pb.Event()
+    announced = pb.Event()
     announced.policy_announced.operator_id = "olu"
     announced.policy_announced.policy.name = "dearer"
-    decided = events_pb.Event()
+    decided = pb.Event()
     decided.standing_changed.change.person_id = "bo"
-    decided.standing_changed.change.after = policy_pb.STANDING_LEVEL_WATCH
+    decided.standing_changed.change.after = pb.STANDING_LEVEL_WATCH
     set_deciders(decided.standing_changed.change, ["ria", "ria:tia"])
-    blocked = events_pb.Event()
+    blocked = pb.Event()
     blocked.pair_blocked.client_id = "a:b"
     blocked.pair_blocked.courier_id = "b"
     found = [act for event in (announced, decided, blocked) for act in find_acts(event)]
@@ -223,15 +217,15 @@ def test_announced_policies_and_each_human_of_a_decision_are_acts() -> None:
     assert found[-1].people == ("a:b", "b")
 
 
-def pseudonymised(harness: MarketHarness, key: bytes = KEY) -> list[events_pb.Event]:
+def pseudonymised(harness: MarketHarness, key: bytes = KEY) -> list[pb.Event]:
     names = Pseudonyms(key)
-    return [names.rewrite(events_pb.Event.FromString(event.SerializeToString())) for event in harness.log]
+    return [names.rewrite(pb.Event.FromString(event.SerializeToString())) for event in harness.log]
 
 
 def test_the_markets_secret_is_neither_shown_nor_in_a_pseudonymised_log(tmp_path) -> None:
     harness = worked()
     harness.take(harness.market.decide_resumption(harness.now, secret=b"unused"))
-    resumed = events_pb.Event(sequence=len(harness.log) + 1)
+    resumed = pb.Event(sequence=len(harness.log) + 1)
     resumed.market_resumed.secret = SECRET
     log = [*harness.log, resumed]
     shown = log_command(tmp_path, "show", log, "--json").stdout

@@ -14,7 +14,7 @@ from typer.testing import CliRunner, Result
 from dispatcher.log.files import write_log
 from dispatcher.measures import CATALOGUE
 from dispatcher.measures.report import format_catalogue
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.cli.main import app
 from tests.sizes import Size
 from tests.support.logs import busy_events
@@ -75,9 +75,9 @@ def weekend_file(tmp_path_factory) -> Path:
     write_log(
         path,
         [
-            events_pb.Event(sequence=1, time=start, policy_set={"policy": policy}),
-            events_pb.Event(sequence=2, time=start, courier_online={"courier_id": "bo"}),
-            events_pb.Event(sequence=3, time=end, courier_offline={"courier_id": "bo"}),
+            pb.Event(sequence=1, time=start, policy_set={"policy": policy}),
+            pb.Event(sequence=2, time=start, courier_online={"courier_id": "bo"}),
+            pb.Event(sequence=3, time=end, courier_offline={"courier_id": "bo"}),
         ],
     )
     return path
@@ -130,7 +130,7 @@ def test_a_missing_log_is_reported_clearly(tmp_path) -> None:
 
 def test_a_log_that_cannot_be_folded_is_a_clear_error(tmp_path) -> None:
     path = tmp_path / "broken.log"
-    write_log(path, [events_pb.Event(sequence=1, job_queued=events_pb.JobQueued(job_id="ghost"))])
+    write_log(path, [pb.Event(sequence=1, job_queued=pb.JobQueued(job_id="ghost"))])
     done = gig("measures", str(path))
     assert done.exit_code == 1
     assert "event 1 (job_queued)" in done.stderr

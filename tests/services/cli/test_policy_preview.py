@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from zoneinfo import ZoneInfo
 
-from gig.v1.oversight_service_pb2 import PolicyPreview
+from gig.v1 import pb
 from services.cli.policy_preview import print_preview
 
 
 def test_the_preview_shows_names_and_local_time(capsys) -> None:
-    preview = PolicyPreview(currency_code="EUR", couriers=[{"courier_id": "c7", "pay": {"before": 900, "after": 800}}])
+    preview = pb.PolicyPreview(
+        currency_code="EUR", couriers=[{"courier_id": "c7", "pay": {"before": 900, "after": 800}}]
+    )
     preview.start_time.FromJsonString("2026-07-01T10:00:00Z")
     preview.end_time.FromJsonString("2026-07-01T22:30:00Z")
     print_preview(preview, "", ZoneInfo("Europe/Paris"), {"c7": "Amina"}.__getitem__)

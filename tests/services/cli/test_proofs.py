@@ -26,8 +26,7 @@ from dispatcher.log.tree.leaves import LogTree, build_leaf
 from dispatcher.log.tree.merkle import leaf_hash
 from dispatcher.log.tree.receipts import LEAF_HEAD, build_attribution, commitment
 from dispatcher.market import Market
-from gig.v1.events_pb2 import Event
-from gig.v1.log_service_pb2 import Receipt
+from gig.v1 import pb
 from load_tests.simulation.behaviour import settings
 from load_tests.simulation.replay.scenario import prepare_scenario
 from load_tests.simulation.replay.trace_replay import TraceReplay
@@ -42,14 +41,14 @@ def gig(*arguments: str) -> Result:
 
 
 @cache
-def day() -> list[Event]:
+def day() -> list[pb.Event]:
     """Return a log in which two couriers do a job each, and then wait for hours. Do not change it."""
     market = Calendar()
     market.shift("2026-05-04T10:00", "2026-05-04T14:00", "bo", "cy", jobs=1)
     return market.log
 
 
-def checkpoint_of(events: list[Event]) -> dict[str, Any]:
+def checkpoint_of(events: list[pb.Event]) -> dict[str, Any]:
     tree = LogTree()
     for event in events:
         tree.add(event)
@@ -68,7 +67,7 @@ def first_receipt() -> dict[str, Any]:
         tree.add(event)
         leaf, salted = build_leaf(event, tree.chain)
     assert tree.signer
-    receipt = Receipt(worker_id="bo")
+    receipt = pb.Receipt(worker_id="bo")
     receipt.entries.add(leaf=leaf, salt=salted["bo"][0], pay=salted["bo"][1], inclusion=peaks)
     receipt.attribution = tree.signer.sign(build_attribution(receipt))
     return MessageToDict(receipt) | checkpoint_of(day()[: tree.size])
@@ -88,20 +87,20 @@ def evaluate(name: str) -> Any:
     return json.loads(text)
 
 
-def hide_waiting(events: list[Event]) -> None:
+def hide_waiting(events: list[pb.Event]) -> None:
     last = max(event.sequence for event in events if event.HasField("job_completed"))
     for event in events[last:]:
         event.time.CopyFrom(events[last - 1].time)
 
 
-def reorder(events: list[Event]) -> None:
+def reorder(events: list[pb.Event]) -> None:
     events[-2:] = events[-1], events[-2]
     events[-1].sequence, events[-2].sequence = events[-2].sequence, events[-1].sequence
 
 
 @pytest.mark.parametrize("forge", [hide_waiting, reorder, list.pop])
 def test_a_consistent_forgery_fails_with_a_checkpoint_and_is_called_unproved_without(
-    forge: Callable[[list[Event]], object],
+    forge: Callable[[list[pb.Event]], object],
 ) -> None:
     forge(events := [*map(copy_message, day())])
     write_log(Path("forged.log"), events)
@@ -155,7 +154,7 @@ def test_a_signed_receipt_with_any_content_neither_crashes_nor_controls_the_term
         pay = json.dumps(about)
         signer = Signer(str(about.get("origin", "log")), bytes(32))
         leaf = LEAF_HEAD.pack(1, 1, b"") + commitment(bytes(32), pay)
-        receipt = Receipt(checkpoint=signer.checkpoint(1, leaf_hash(leaf)), verifier_key=signer.verifier_key)
+        receipt = pb.Receipt(checkpoint=signer.checkpoint(1, leaf_hash(leaf)), verifier_key=signer.verifier_key)
         receipt.worker_id = str(about.get("worker_id", "bo"))
         receipt.entries.add(leaf=leaf, salt=bytes(32), pay=pay)
         receipt.attribution = signer.sign(build_attribution(receipt))
@@ -234,7 +233,7 @@ async def test_a_witness_asks_again_if_the_pause_is_reasonable(pause: str, code:
 
 
 def test_only_the_log_of_a_replay_and_its_documents_say_that_they_are_simulated() -> None:
-    replayed: list[Event] = []
+    replayed: list[pb.Event] = []
     scenario = prepare_scenario(generate_day(5, 2, seed=5), policy.load("plain"), settings.load("fixed"), seed=1)
     TraceReplay(Market.new(), scenario, replayed.extend).run()
     write_log(Path("replayed.log"), replayed)

@@ -15,8 +15,7 @@ from dispatcher.core.commands import Command
 from dispatcher.log.files import read_log, write_log
 from dispatcher.market.queries.logged_trips import extract_trips
 from geo.travel.models import Profile
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1 import pb
 from services.cli.main import app
 from tests.support.kit import HERE, MarketHarness
 from tests.support.street_maps import BLOCK_M, MPS, StreetMap
@@ -92,10 +91,10 @@ def test_each_trip_is_compared_with_the_roads_of_its_vehicle(tmp_path, vehicles)
     harness = MarketHarness()
     for number in range(24):
         name = vehicles[number % len(vehicles)]
-        harness.online(name, vehicle_type=types_pb.VehicleType.Value(f"VEHICLE_TYPE_{name}"))
+        harness.online(name, vehicle_type=pb.VehicleType.Value(f"VEHICLE_TYPE_{name}"))
         trip_s = 1.25 * 8 * BLOCK_M / MPS[Profile[name]]
-        harness.serve(f"j{number}", name, trip_s, dropoff=end, kind=types_pb.JOB_KIND_DELIVERY)
-        harness.do(Command(GoOfflineRequest(courier_id=name)))
+        harness.serve(f"j{number}", name, trip_s, dropoff=end, kind=pb.JOB_KIND_DELIVERY)
+        harness.do(Command(pb.GoOfflineRequest(courier_id=name)))
     write_log(tmp_path / "log", harness.log)
     found = json.loads(run("fit", tmp_path / "log", "--roads", roads.path, "--json").stdout)
     assert found["roads"]["speed_factors"] == pytest.approx([1 / 1.25] * 24, rel=0.05)

@@ -22,7 +22,7 @@ from dispatcher import policy
 from dispatcher.core.errors import InvalidField, MarketUnavailable
 from dispatcher.core.times import DAY_US, SECOND, timestamp
 from gig.client import AsyncRiderClient, NotAllowed, NotAuthenticated
-from gig.v1.courier_service_pb2 import ReportLocationsRequest
+from gig.v1 import pb
 from services.calls.bus import MemoryBus
 from services.calls.caller import Caller, bearer
 from services.calls.methods import METHOD_TABLE
@@ -245,7 +245,7 @@ def test_any_request_is_a_position_or_an_invalid_field(place: Any, taken: Any, n
     location = {"coords": {"latitude": place, "longitude": 0}, "timestamp": taken}
     for body in (noise, *(json.dumps({"location": one}).encode() for one in (location, place))):
         with suppress(InvalidField):
-            read({"lat": "1", "lon": "1", "timestamp": str(taken)}, ReportLocationsRequest, body)
+            read({"lat": "1", "lon": "1", "timestamp": str(taken)}, pb.ReportLocationsRequest, body)
 
 
 async def test_a_market_that_is_away_keeps_no_other_from_signing_a_device_out() -> None:

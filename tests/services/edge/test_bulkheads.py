@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from prometheus_client import CollectorRegistry
 
 from dispatcher.core.errors import Exhausted
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.calls.caller import Caller
 from services.calls.contract import MAX_BATCH
 from services.calls.methods import METHOD_TABLE
@@ -139,7 +139,7 @@ def test_expensive_calls_take_no_place_from_others() -> None:
 
 @given(st.integers(0, 3000), st.integers(0, 3000), st.integers(0, 3000))
 def test_a_location_batch_costs_as_much_as_its_longest_column(lat: int, lng: int, times: int) -> None:
-    batch = courier_pb.LocationBatch(latitudes=[0.0] * lat, longitudes=[0.0] * lng, offsets_ms=[0] * times)
+    batch = pb.LocationBatch(latitudes=[0.0] * lat, longitudes=[0.0] * lng, offsets_ms=[0] * times)
     assert count_positions(batch) == min(max(lat, lng, times, 1), MAX_BATCH)
 
 

@@ -12,7 +12,7 @@ from google.rpc import status_pb2
 from prometheus_client import CollectorRegistry
 
 from dispatcher.core.errors import Exhausted, InvalidField, NotAllowed, TakenOver
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.calls.methods import METHOD_TABLE
@@ -24,7 +24,7 @@ from tests.support.raw_calls import padded
 from tests.support.stream import go_online
 
 BO = Caller("courier", "bo")
-HELLO = courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id="bo"))
+HELLO = pb.ConnectRequest(hello=pb.Hello(courier_id="bo"))
 
 
 class App:
@@ -33,7 +33,7 @@ class App:
     def __init__(self, *messages: bytes, reads: bool = True) -> None:
         self._messages = [*messages]
         self._reads = reads
-        self.received: list[courier_pb.ConnectResponse] = []
+        self.received: list[pb.ConnectResponse] = []
 
     async def read(self) -> Any:
         return self._messages.pop(0) if self._messages else grpc.aio.EOF
@@ -41,7 +41,7 @@ class App:
     async def write(self, data: bytes) -> None:
         if not self._reads:
             await asyncio.Event().wait()
-        self.received.append(courier_pb.ConnectResponse.FromString(data))
+        self.received.append(pb.ConnectResponse.FromString(data))
 
     def refusals(self) -> list[tuple[int, int]]:
         return [(one.refusal.number, one.refusal.status.code) for one in self.received if one.HasField("refusal")]
@@ -63,17 +63,17 @@ class Worker:
         self._ends = ends
         self._outbox: Outbox
 
-    def connect(self, _call: Call[courier_pb.Hello], outbox: Outbox) -> Any:
+    def connect(self, _call: Call[pb.Hello], outbox: Outbox) -> Any:
         self._outbox = outbox
         return self
 
     async def welcome(self) -> None:
         for _ in range(self._welcomes):
-            self._outbox.send(courier_pb.ConnectResponse(welcome=courier_pb.Welcome()))
+            self._outbox.send(pb.ConnectResponse(welcome=pb.Welcome()))
         if isinstance(self._ends, TakenOver):
             self._outbox.end(self._ends)
 
-    async def handle(self, message: courier_pb.ConnectRequest) -> None:
+    async def handle(self, message: pb.ConnectRequest) -> None:
         self.handled.append((message.number, message.SerializeToString()))
 
     def refuse(self, number: int, _status: status_pb2.Status) -> None:
@@ -96,9 +96,9 @@ async def run(app: App, worker: Any, limits: Limits | None = None, **quotas: int
 
 async def test_the_worker_gets_no_byte_of_a_message_that_the_contract_does_not_have() -> None:
     messages = [
-        courier_pb.ConnectRequest(number=1, go_online=go_online((1.0, 1.0))),
-        courier_pb.ConnectRequest(number=2, locations=courier_pb.LocationBatch(latitudes=[1.0], longitudes=[1.0])),
-        courier_pb.ConnectRequest(number=3, go_offline=courier_pb.GoOffline(reason="late")),
+        pb.ConnectRequest(number=1, go_online=go_online((1.0, 1.0))),
+        pb.ConnectRequest(number=2, locations=pb.LocationBatch(latitudes=[1.0], longitudes=[1.0])),
+        pb.ConnectRequest(number=3, go_offline=pb.GoOffline(reason="late")),
     ]
     worker = Worker()
     await run(App(*(padded(message) for message in (HELLO, *messages))), worker)
@@ -106,8 +106,8 @@ async def test_the_worker_gets_no_byte_of_a_message_that_the_contract_does_not_h
 
 
 async def test_the_worker_gets_each_valid_message() -> None:
-    online = courier_pb.ConnectRequest(number=1, go_online=go_online((1.0, 1.0))).SerializeToString()
-    batch = courier_pb.ConnectRequest(number=2, locations=courier_pb.LocationBatch(latitudes=[1.0], longitudes=[1.0]))
+    online = pb.ConnectRequest(number=1, go_online=go_online((1.0, 1.0))).SerializeToString()
+    batch = pb.ConnectRequest(number=2, locations=pb.LocationBatch(latitudes=[1.0], longitudes=[1.0]))
     app = App(HELLO.SerializeToString(), online, batch.SerializeToString())
     worker = Worker()
     await run(app, worker)
@@ -117,21 +117,19 @@ async def test_the_worker_gets_each_valid_message() -> None:
 
 
 async def test_a_message_that_breaks_the_contract_is_refused_in_its_place() -> None:
-    answer = courier_pb.ConnectRequest(
-        number=1, answer=courier_pb.OfferAnswer(offer_id="", answer=courier_pb.ANSWER_ACCEPT)
-    )
+    answer = pb.ConnectRequest(number=1, answer=pb.OfferAnswer(offer_id="", answer=pb.ANSWER_ACCEPT))
     worker = Worker()
     await run(App(HELLO.SerializeToString(), answer.SerializeToString()), worker)
     assert (worker.handled, worker.refused) == ([], [1])
 
 
 async def test_a_message_without_a_valid_number_never_reaches_the_worker() -> None:
-    offline = courier_pb.GoOffline()
+    offline = pb.GoOffline()
     wrong = (
         b"\xff",
-        courier_pb.ConnectRequest(go_offline=offline).SerializeToString(),
-        courier_pb.ConnectRequest(number=MAX_MESSAGE_NUMBER + 1, go_offline=offline).SerializeToString(),
-        courier_pb.ConnectRequest(number=5, hello=HELLO.hello).SerializeToString(),
+        pb.ConnectRequest(go_offline=offline).SerializeToString(),
+        pb.ConnectRequest(number=MAX_MESSAGE_NUMBER + 1, go_offline=offline).SerializeToString(),
+        pb.ConnectRequest(number=5, hello=HELLO.hello).SerializeToString(),
     )
     app = App(HELLO.SerializeToString(), *wrong)
     worker = Worker()
@@ -143,8 +141,8 @@ async def test_a_message_without_a_valid_number_never_reaches_the_worker() -> No
 
 async def test_positions_beyond_the_limit_are_refused_and_later_ones_accepted() -> None:
     def batch(number: int, count: int) -> bytes:
-        locations = courier_pb.LocationBatch(latitudes=[1.0] * count, longitudes=[1.0] * count)
-        return courier_pb.ConnectRequest(number=number, locations=locations).SerializeToString()
+        locations = pb.LocationBatch(latitudes=[1.0] * count, longitudes=[1.0] * count)
+        return pb.ConnectRequest(number=number, locations=locations).SerializeToString()
 
     worker = Worker()
     await run(App(HELLO.SerializeToString(), batch(1, 900), batch(2, 900), batch(3, 1)), worker, pings_per_second=1)
@@ -156,8 +154,8 @@ async def test_positions_beyond_the_limit_are_refused_and_later_ones_accepted() 
     ("first", "error"),
     [
         (b"\xff", InvalidField),
-        (courier_pb.ConnectRequest(number=1, go_offline=courier_pb.GoOffline()).SerializeToString(), InvalidField),
-        (courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id="cy")).SerializeToString(), NotAllowed),
+        (pb.ConnectRequest(number=1, go_offline=pb.GoOffline()).SerializeToString(), InvalidField),
+        (pb.ConnectRequest(hello=pb.Hello(courier_id="cy")).SerializeToString(), NotAllowed),
     ],
 )
 async def test_a_stream_begins_with_a_hello_of_its_own_courier(first: bytes, error: type[Exception]) -> None:
@@ -168,7 +166,7 @@ async def test_a_stream_begins_with_a_hello_of_its_own_courier(first: bytes, err
 @pytest.mark.usefixtures("rate_clock")
 async def test_a_large_hello_costs_several_calls() -> None:
     limits = Limits(Quotas(), CollectorRegistry())
-    large = courier_pb.ConnectRequest(hello=HELLO.hello, number=1).SerializeToString() * 500_000
+    large = pb.ConnectRequest(hello=HELLO.hello, number=1).SerializeToString() * 500_000
     for _ in range(2):
         await run(App(large), Worker(), limits)
     with pytest.raises(Exhausted):
@@ -197,12 +195,12 @@ async def test_an_app_gets_exactly_the_acknowledgements_that_it_waits_for(togeth
         ended = asyncio.Event()
         outbox.interrupt = ended.set
         numbers = range(together, 5, together)
-        outbox.send(courier_pb.ConnectResponse(ack=courier_pb.Ack(number=0)))  # tells the app its upload interval
+        outbox.send(pb.ConnectResponse(ack=pb.Ack(number=0)))  # tells the app its upload interval
 
         for number, skip in enumerate(skips, 1):
-            outbox.note_request(courier_pb.ConnectRequest(number=number, locations={}, skip_ack=skip))
+            outbox.note_request(pb.ConnectRequest(number=number, locations={}, skip_ack=skip))
             if number in numbers:
-                outbox.send(courier_pb.ConnectResponse(ack=courier_pb.Ack(number=number)))
+                outbox.send(pb.ConnectResponse(ack=pb.Ack(number=number)))
         outbox.end()
         await ended.wait()
 
@@ -217,8 +215,8 @@ async def test_an_app_that_skips_acknowledgements_still_learns_each_upload_inter
     outbox.interrupt = ended.set
 
     for number, seconds in enumerate([0, 0, 30, 30, 0], 1):
-        outbox.note_request(courier_pb.ConnectRequest(number=number, locations={}, skip_ack=True))
-        outbox.send(courier_pb.ConnectResponse(ack=courier_pb.Ack(number=number, upload_interval={"seconds": seconds})))
+        outbox.note_request(pb.ConnectRequest(number=number, locations={}, skip_ack=True))
+        outbox.send(pb.ConnectResponse(ack=pb.Ack(number=number, upload_interval={"seconds": seconds})))
     outbox.end()
     await ended.wait()
 

@@ -11,8 +11,7 @@ import pytest
 
 from dispatcher.core.errors import NotServed
 from dispatcher.core.roles import Role
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import pb
 from services.calls.bus import MarketEntry, MemoryBus
 from services.calls.call import Call
 from services.calls.caller import ALL_MARKETS, Caller
@@ -103,12 +102,12 @@ async def test_streams_open_at_once_but_resume_a_few_at_a_time() -> None:
     count = 3 * MAX_RESUMING
 
     async def watch() -> None:
-        async for _ in router.stream(Call("JobService/WatchJob", caller, job_service_pb.WatchJobRequest())):
+        async for _ in router.stream(Call("JobService/WatchJob", caller, pb.WatchJobRequest())):
             pass
 
     await bus.serve(MarketEntry("paris"), first)
     watches = [asyncio.create_task(watch()) for _ in range(count)]
-    hello = Call("CourierService/Connect", caller, courier_pb.Hello())
+    hello = Call("CourierService/Connect", caller, pb.Hello())
     await asyncio.gather(*(router.connect(hello, ClosedOutbox()).welcome() for _ in range(count)))
     for _ in range(2 * count):
         await first.opened.get()

@@ -10,7 +10,7 @@ from prometheus_client import CollectorRegistry
 from dispatcher.core.errors import NotAllowed
 from dispatcher.core.roles import Role
 from dispatcher.core.validation.structure import get_field_rules
-from gig.v1.courier_service_pb2 import ConnectRequest, Hello
+from gig.v1 import pb
 from services.calls.caller import Caller, sort_by_precedence
 from services.calls.methods import METHOD_TABLE
 from services.edge.admit import NO_ORIGIN, AdmissionControl, InvalidRequest, Origin, read_binary
@@ -62,10 +62,10 @@ def test_a_request_without_an_id_is_admitted_in_both_encodings(admission, data: 
 
 
 def test_a_hello_may_omit_the_id_but_not_give_another(admission) -> None:
-    def admit(hello: Hello) -> Hello:
-        data = ConnectRequest(hello=hello).SerializeToString()
+    def admit(hello: pb.Hello) -> pb.Hello:
+        data = pb.ConnectRequest(hello=hello).SerializeToString()
         return admission.admit_hello(METHOD_TABLE["CourierService/Connect"], BO, NO_ORIGIN, data).request
 
-    assert admit(Hello()).courier_id == "bo"
+    assert admit(pb.Hello()).courier_id == "bo"
     with raises_reason("NOT_YOURS"):
-        admit(Hello(courier_id="cy"))
+        admit(pb.Hello(courier_id="cy"))

@@ -9,7 +9,7 @@ from google.protobuf.message import Message
 from dispatcher.core.messages import get_descriptor
 from dispatcher.core.redaction import Erased, redact_record
 from dispatcher.log.feed_events import FeedRedaction
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.calls.methods import METHOD_TABLE
 from services.edge.admit import read_binary
 from services.worker.host.idempotency import compute_digest
@@ -41,11 +41,11 @@ def test_the_digest_of_a_request_is_the_hash_of_its_usual_bytes_in_any_encoding(
 
 
 def test_the_feed_and_an_erasure_remove_unknown_fields_from_an_event() -> None:
-    event = events_pb.Event(sequence=9)
+    event = pb.Event(sequence=9)
     event.job_placed.job.client_id = "ann"
     event.job_placed.job.stops.add().place.MergeFromString(padded(place_request("ann", (1.0, 1.0)).spec.pickup))
     stored = event.SerializeToString()
     erased = Erased("ann", "erased-1", frozenset())
     assert b"CANARY" in stored
-    assert b"CANARY" not in FeedRedaction(b"secret", 2).redact(events_pb.Event.FromString(stored)).SerializeToString()
-    assert b"CANARY" not in redact_record(events_pb.Event.FromString(stored), erased).SerializeToString()
+    assert b"CANARY" not in FeedRedaction(b"secret", 2).redact(pb.Event.FromString(stored)).SerializeToString()
+    assert b"CANARY" not in redact_record(pb.Event.FromString(stored), erased).SerializeToString()

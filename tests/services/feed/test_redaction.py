@@ -6,24 +6,22 @@ import pytest
 
 from dispatcher.log.feed_events import FeedRedaction
 from dispatcher.market.job_model.orders import fill_order
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 SECRET = bytes(range(32))
 
 
-def place(label: str) -> types_pb.Place:
-    return types_pb.Place(position=types_pb.Position(latitude=40.71234, longitude=-73.98765), label=label)
+def place(label: str) -> pb.Place:
+    return pb.Place(position=pb.Position(latitude=40.71234, longitude=-73.98765), label=label)
 
 
-def placed() -> events_pb.Event:
-    content = job_pb.JobContent(items=[job_pb.Item(title="Aspirin")])
-    spec = job_pb.JobSpec(pickup=place("Ann's flat"), dropoff=place("12 Elm Street"), content=content)
-    surge = job_pb.JobSurge(multiplier_percent=120, cell="8a2a1072b59ffff")
-    job = fill_order(job_pb.Job(job_id="job", client_id="ann", surge=surge), spec)
-    request = events_pb.Request(subject_id="ann", call_key=b"key")
-    return events_pb.Event(sequence=9, request=request, job_placed=events_pb.JobPlaced(job=job))
+def placed() -> pb.Event:
+    content = pb.JobContent(items=[pb.Item(title="Aspirin")])
+    spec = pb.JobSpec(pickup=place("Ann's flat"), dropoff=place("12 Elm Street"), content=content)
+    surge = pb.JobSurge(multiplier_percent=120, cell="8a2a1072b59ffff")
+    job = fill_order(pb.Job(job_id="job", client_id="ann", surge=surge), spec)
+    request = pb.Request(subject_id="ann", call_key=b"key")
+    return pb.Event(sequence=9, request=request, job_placed=pb.JobPlaced(job=job))
 
 
 def test_texts_of_people_requests_and_small_cells_are_removed() -> None:
@@ -41,18 +39,16 @@ def test_positions_keep_as_many_decimals_as_the_policy_says(decimals: int, latit
 
 
 def test_the_positions_of_couriers_are_rounded_or_removed() -> None:
-    online = events_pb.CourierOnline(courier_id="bo", latitude_e7=407_123_456, longitude_e7=-739_876_543)
-    round_ = events_pb.RoundSettled(
-        moved_number_deltas=[1], moved_latitude_e7_deltas=[5], moved_longitude_e7_deltas=[5]
-    )
+    online = pb.CourierOnline(courier_id="bo", latitude_e7=407_123_456, longitude_e7=-739_876_543)
+    round_ = pb.RoundSettled(moved_number_deltas=[1], moved_latitude_e7_deltas=[5], moved_longitude_e7_deltas=[5])
     feed = FeedRedaction(SECRET, 2)
-    assert feed.redact(events_pb.Event(courier_online=online)).courier_online.latitude_e7 == 407_100_000
-    assert not feed.redact(events_pb.Event(round_settled=round_)).round_settled.moved_latitude_e7_deltas
+    assert feed.redact(pb.Event(courier_online=online)).courier_online.latitude_e7 == 407_100_000
+    assert not feed.redact(pb.Event(round_settled=round_)).round_settled.moved_latitude_e7_deltas
 
 
 def test_no_leg_of_a_road_reveals_an_exact_position() -> None:
-    legs = [events_pb.RoadLeg(checksum=1, metres=2, seconds=3)]
-    assert "road_legs" not in str(FeedRedaction(SECRET, 2).redact(events_pb.Event(road_legs=legs, market_resumed={})))
+    legs = [pb.RoadLeg(checksum=1, metres=2, seconds=3)]
+    assert "road_legs" not in str(FeedRedaction(SECRET, 2).redact(pb.Event(road_legs=legs, market_resumed={})))
 
 
 def test_the_pseudonym_of_a_person_depends_on_the_market() -> None:

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from geo.positions.live_index import LiveIndex
 from geo.units import to_e7
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.ingest.device_clocks import (
     CONFIRMATIONS,
     CONFIRMED_AFTER_MS,
@@ -71,7 +71,7 @@ class Phone:
     def report(self, sent_ms: int, delay_ms: int, age_ms: int = 0) -> None:
         """Send the positions of the last period. The newest one is ``age_ms`` old."""
         taken = [sent_ms - age_ms - back for back in range(4_000, -1, -1_000)]
-        batch = courier_pb.LocationBatch(latitudes=map(self.latitude, taken), longitudes=[-74.0] * 5)
+        batch = pb.LocationBatch(latitudes=map(self.latitude, taken), longitudes=[-74.0] * 5)
         batch.start_time.FromMilliseconds(self.shows(taken[0]))
         batch.offsets_ms.extend(at - taken[0] for at in taken)
         if self._reads_clock:
@@ -215,7 +215,7 @@ def test_a_single_position_with_a_wrong_time_changes_no_estimate(offset: int, gl
     phone = Phone(lambda _: offset, reads_clock=True)
     phone.report(START_MS + PERIOD_MS, 100)
     before = phone.clocks.offset_ms(NUMBER)
-    batch = courier_pb.LocationBatch(latitudes=[40.0, 40.0], longitudes=[-74.0, -74.0], offsets_ms=[0, glitch_ms])
+    batch = pb.LocationBatch(latitudes=[40.0, 40.0], longitudes=[-74.0, -74.0], offsets_ms=[0, glitch_ms])
     batch.start_time.FromMilliseconds(phone.shows(START_MS + 2 * PERIOD_MS))
     found: list[object] = []
     phone.intake.add(

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from geo.positions.live_index import MAX_CLOCK_SKEW_MS, MAX_UPDATE_AGE_MS, LiveIndex
 from geo.units import to_e7
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.ingest.device_clocks import DeviceClocks
 from services.ingest.intake import LocationIntake, PendingBatch
 from services.ingest.validation import (
@@ -32,14 +32,14 @@ SECONDS = st.one_of(
 )
 NANOS = st.one_of(st.just(0), st.integers(-(2**31), 2**31 - 1))
 DEGREES = st.one_of(st.floats(40.70, 40.71), st.floats(allow_nan=True, allow_infinity=True))
-FAULT = courier_pb.PositionFault
+FAULT = pb.PositionFault
 
 
 @st.composite
-def batches(draw: st.DrawFn) -> courier_pb.LocationBatch:
+def batches(draw: st.DrawFn) -> pb.LocationBatch:
     count = draw(st.integers(0, 6))
     wide = draw(st.integers(count, count + 1))
-    batch = courier_pb.LocationBatch(
+    batch = pb.LocationBatch(
         latitudes=draw(st.lists(DEGREES, min_size=count, max_size=count)),
         longitudes=draw(st.lists(st.floats(-74.0, -73.99), min_size=count, max_size=wide)),
     )
@@ -52,7 +52,7 @@ def batches(draw: st.DrawFn) -> courier_pb.LocationBatch:
     return batch
 
 
-def good_positions(batch: courier_pb.LocationBatch) -> dict[int, tuple[int, float]] | None:
+def good_positions(batch: pb.LocationBatch) -> dict[int, tuple[int, float]] | None:
     """Return (time, latitude) of the valid positions by index, or None if the columns do not match.
 
     This follows the contract, in whole numbers of any size.
@@ -126,7 +126,7 @@ def test_the_order_of_positions_does_not_matter(order: list[int]) -> None:
     index = LiveIndex()
     refused = []
     intake = intake_of(index)
-    batch = courier_pb.LocationBatch(
+    batch = pb.LocationBatch(
         latitudes=[40.70 + 0.001 * at for at in order], longitudes=[-74.0] * 8, offsets_ms=[100 * at for at in order]
     )
     batch.start_time.FromMilliseconds(NOW_MS - 1000)
@@ -140,7 +140,7 @@ def test_the_order_of_positions_does_not_matter(order: list[int]) -> None:
 def test_an_impossible_start_time_is_refused_by_its_field(seconds: int) -> None:
     intake = intake_of(LiveIndex())
     refused = []
-    batch = courier_pb.LocationBatch(latitudes=[40.7], longitudes=[-74.0])
+    batch = pb.LocationBatch(latitudes=[40.7], longitudes=[-74.0])
     batch.start_time.seconds = seconds
     intake.add(PendingBatch(courier_number=1, batch=batch, received_ms=NOW_MS, refuse=refused.append))
     intake.drain()
@@ -151,12 +151,12 @@ def test_an_impossible_start_time_is_refused_by_its_field(seconds: int) -> None:
 def test_only_the_position_with_a_future_time_is_refused(offset: int, fault: str) -> None:
     intake = intake_of(LiveIndex())
     refused = []
-    batch = courier_pb.LocationBatch(latitudes=[40.7, 40.7], longitudes=[-74.0, -74.0], offsets_ms=[0, offset])
+    batch = pb.LocationBatch(latitudes=[40.7, 40.7], longitudes=[-74.0, -74.0], offsets_ms=[0, offset])
     batch.start_time.seconds = NOW_S
     intake.add(PendingBatch(courier_number=1, batch=batch, received_ms=NOW_MS, refuse=refused.append))
     intake.drain()
     assert [field for field, _ in refused[0].fields] == ["locations.offsets_ms[1]"]
-    assert refused[0].positions() == [courier_pb.RefusedPositions(fault=f"POSITION_FAULT_{fault}", indices=[1])]
+    assert refused[0].positions() == [pb.RefusedPositions(fault=f"POSITION_FAULT_{fault}", indices=[1])]
     assert refused[0].accepted == intake.accepted == 1
 
 
@@ -164,17 +164,17 @@ def test_unused_positions_are_counted_by_reason() -> None:
     intake = intake_of(LiveIndex())
     tried = {
         "shape": [
-            courier_pb.LocationBatch(latitudes=[1.0, 2.0], longitudes=[1.0]),
-            courier_pb.LocationBatch(latitudes=[1.0], longitudes=[1.0], accuracies_metres=[5, 5]),
+            pb.LocationBatch(latitudes=[1.0, 2.0], longitudes=[1.0]),
+            pb.LocationBatch(latitudes=[1.0], longitudes=[1.0], accuracies_metres=[5, 5]),
         ],
-        "impossible": [courier_pb.LocationBatch(latitudes=[91.0, 1.0], longitudes=[1.0, 1.0])],
-        "offset": [courier_pb.LocationBatch(latitudes=[1.0], longitudes=[1.0], offsets_ms=[DAY_MS + 1])],
+        "impossible": [pb.LocationBatch(latitudes=[91.0, 1.0], longitudes=[1.0, 1.0])],
+        "offset": [pb.LocationBatch(latitudes=[1.0], longitudes=[1.0], offsets_ms=[DAY_MS + 1])],
         "stale": [located(1.0, 1.0, NOW_MS), located(1.0, 1.0, NOW_MS - 5)],
         "too_old": [located(1.0, 1.0, NOW_MS - MAX_UPDATE_AGE_MS - 1)],
         "future": [located(1.0, 1.0, NOW_MS + MAX_CLOCK_SKEW_MS + 1)],
         "jump": [located(1.0, 1.0, NOW_MS), located(9.0, 9.0, NOW_MS)],
-        "inaccurate": [courier_pb.LocationBatch(latitudes=[1.0], longitudes=[1.0], accuracies_metres=[501])],
-        "invalid": [courier_pb.LocationBatch(latitudes=[1.0], longitudes=[1.0], accuracies_metres=[-1])],
+        "inaccurate": [pb.LocationBatch(latitudes=[1.0], longitudes=[1.0], accuracies_metres=[501])],
+        "invalid": [pb.LocationBatch(latitudes=[1.0], longitudes=[1.0], accuracies_metres=[-1])],
         "zero": [located(0.0, 0.0, NOW_MS)],
     }
     before: Counter[str] = Counter(dict.fromkeys(intake.reasons, 0))
@@ -196,14 +196,14 @@ def test_a_planar_market_accepts_its_origin() -> None:
     assert index.last_ms(1) == NOW_MS
 
 
-def located(latitude: float, longitude: float, time_ms: int) -> courier_pb.LocationBatch:
-    batch = courier_pb.LocationBatch(latitudes=[latitude], longitudes=[longitude])
+def located(latitude: float, longitude: float, time_ms: int) -> pb.LocationBatch:
+    batch = pb.LocationBatch(latitudes=[latitude], longitudes=[longitude])
     batch.start_time.FromMilliseconds(time_ms)
     return batch
 
 
 def test_a_courier_is_notified_after_several_unusable_batches_in_a_row() -> None:
-    sent: list[courier_pb.Notice] = []
+    sent: list[pb.Notice] = []
     notices = RefusalNotices(lambda _number, notice: sent.append(notice), lambda _number: -600_000)
     intake = LocationIntake(LiveIndex(), DeviceClocks(lambda _number: 0), outcomes=notices)
 
@@ -226,7 +226,7 @@ def test_a_courier_is_notified_after_several_unusable_batches_in_a_row() -> None
     for turn in range(NOTICE_AFTER * 3):
         deliver(95.0, NOW_MS + 20 + turn)
     assert len(sent) == 1
-    assert sent[0].device.trouble == courier_pb.DEVICE_TROUBLE_POSITIONS_REFUSED
+    assert sent[0].device.trouble == pb.DEVICE_TROUBLE_POSITIONS_REFUSED
     assert [one.reason for one in sent[0].device.unused] == ["impossible"]
     assert sent[0].device.clock_offset.seconds == -600
     assert "out of range" in sent[0].text
@@ -236,7 +236,7 @@ def test_a_courier_is_notified_after_several_unusable_batches_in_a_row() -> None
 
 @pytest.mark.parametrize("skips_ack", [False, True])
 def test_repeated_batches_that_had_no_acknowledgement_do_not_blame_the_device(skips_ack: bool) -> None:
-    sent: list[courier_pb.Notice] = []
+    sent: list[pb.Notice] = []
     notices = RefusalNotices(lambda _number, notice: sent.append(notice), lambda _number: None)
     index = LiveIndex()
     index.set_position(1, 10**7, 10**7, NOW_MS)

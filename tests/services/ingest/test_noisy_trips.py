@@ -15,11 +15,7 @@ import pytest
 from dispatcher import policy
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from geo.units import Point
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1.policy_pb2 import Tariff
+from gig.v1 import pb
 from tests.support.data import require_data
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import spec
@@ -43,7 +39,7 @@ async def market(pool, postgres, tmp_path) -> AsyncIterator[HandMarket]:
     """Serve a market with token fares, because GPS evidence is only required for pay that the platform funds."""
     chosen = policy.load("rides")
     for fare in chosen.fares:
-        fare.CopyFrom(Tariff(kind=fare.kind, base=FARE))
+        fare.CopyFrom(pb.Tariff(kind=fare.kind, base=FARE))
     async with hand_market(pool, postgres, tmp_path, chosen) as served:
         yield served
 
@@ -71,40 +67,38 @@ def generate_trip(seed: int) -> list[Fix]:
     return fixes
 
 
-def to_batch(*fixes: Fix) -> courier_pb.LocationBatch:
+def to_batch(*fixes: Fix) -> pb.LocationBatch:
     _, latitudes, longitudes, accuracies = zip(*fixes, strict=True)
-    return courier_pb.LocationBatch(latitudes=latitudes, longitudes=longitudes, accuracies_metres=accuracies)
+    return pb.LocationBatch(latitudes=latitudes, longitudes=longitudes, accuracies_metres=accuracies)
 
 
-async def send(market: HandMarket, name: str, batch: courier_pb.LocationBatch) -> courier_pb.ReportLocationsResponse:
-    return await market.couriers.ReportLocations(courier_pb.ReportLocationsRequest(courier_id=name, locations=batch))
+async def send(market: HandMarket, name: str, batch: pb.LocationBatch) -> pb.ReportLocationsResponse:
+    return await market.couriers.ReportLocations(pb.ReportLocationsRequest(courier_id=name, locations=batch))
 
 
 async def start_shift(market: HandMarket, name: str, point: Point) -> None:
-    await market.couriers.GoOnline(
-        courier_pb.GoOnlineRequest(request_id=name, courier_id=name, online=go_online(point))
-    )
+    await market.couriers.GoOnline(pb.GoOnlineRequest(request_id=name, courier_id=name, online=go_online(point)))
 
 
-async def get_work(market: HandMarket, name: str) -> courier_pb.GetCourierResponse:
+async def get_work(market: HandMarket, name: str) -> pb.GetCourierResponse:
     """Read a courier's state as an operator, so that the request does not count as contact."""
-    request = courier_pb.GetCourierRequest(courier_id=name)
+    request = pb.GetCourierRequest(courier_id=name)
     return await market.couriers.GetCourier(request, metadata=caller("operator", "olu"))
 
 
 async def drive(
     market: HandMarket, name: str, start: Point, end: Point, fixes: list[Fix]
-) -> tuple[job_pb.Job, list[float]]:
+) -> tuple[pb.Job, list[float]]:
     """Drive a ride, and return the completed job and the seconds to the drop-off shown after each fix."""
     courier = CourierClient(market.couriers, name)
     await courier.online(start)
-    order = job_service_pb.PlaceJobRequest(request_id=name, client_id=f"rider-{name}", spec=spec(start, end))
+    order = pb.PlaceJobRequest(request_id=name, client_id=f"rider-{name}", spec=spec(start, end))
     job_id = (await market.jobs.PlaceJob(order)).job.job_id
     await market.round()
     await courier.accept((await courier.offer()).offer_id)
     await courier.report(job_id, "PICKED_UP")
 
-    request = job_service_pb.GetJobRequest(job_id=job_id)
+    request = pb.GetJobRequest(job_id=job_id)
     etas_s = []
     elapsed_s = 0
     for fix in fixes:
@@ -115,12 +109,12 @@ async def drive(
         etas_s.append((timestamp_us(shown.expected_dropoff_time) - market.clock.now()) / SECOND)
 
     await courier.report(job_id, "COMPLETED")
-    await courier.done(go_offline=courier_pb.GoOffline())
+    await courier.done(go_offline=pb.GoOffline())
     courier.cut()
     return (await market.jobs.GetJob(request)).job, etas_s
 
 
-def assert_paid_in_full(job: job_pb.Job) -> None:
+def assert_paid_in_full(job: pb.Job) -> None:
     assert job.money.pay_minor_units == job.pay.total.minor_units > 0
     assert job.money.held_minor_units == 0
 
@@ -171,7 +165,7 @@ async def test_a_taxi_keeps_its_queue_position_until_it_really_leaves(market: Ha
     geometry = {"type": "Polygon", "coordinates": [ring]}
     rank = {"type": "Feature", "properties": {"name": "rank", "rule": "queue"}, "geometry": geometry}
     geojson = json.dumps({"type": "FeatureCollection", "features": [rank]})
-    await market.oversight.SetZones(oversight_pb.SetZonesRequest(request_id="z", operator_id="olu", geojson=geojson))
+    await market.oversight.SetZones(pb.SetZonesRequest(request_id="z", operator_id="olu", geojson=geojson))
     for name in ("first", "second"):
         await start_shift(market, name, at(40))
         await market.pass_(10)
@@ -198,8 +192,8 @@ async def test_a_mixed_batch_moves_the_courier_to_its_newest_usable_fix(market: 
     response = await send(market, "bo", batch)
     assert response.accepted == 2
     assert {refused.fault: refused.indices for refused in response.refused} == {
-        courier_pb.POSITION_FAULT_INACCURATE: [2],
-        courier_pb.POSITION_FAULT_ZERO: [3],
+        pb.POSITION_FAULT_INACCURATE: [2],
+        pb.POSITION_FAULT_ZERO: [3],
     }
     assert (await get_work(market, "bo")).live_position.position.longitude == pytest.approx(at(100)[1])
 
@@ -230,6 +224,6 @@ async def test_only_a_courier_without_usable_fixes_gets_a_notice(market: HandMar
 
     await bo.send(locations=to_batch(inaccurate))
     notice = (await bo.until(lambda response: response.HasField("notice")))[-1].notice
-    assert notice.device.trouble == courier_pb.DEVICE_TROUBLE_POSITIONS_REFUSED
+    assert notice.device.trouble == pb.DEVICE_TROUBLE_POSITIONS_REFUSED
     assert "Turn on precise location" in notice.text
     bo.cut()

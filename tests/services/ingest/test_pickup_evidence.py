@@ -16,11 +16,7 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import queries
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
-from gig.v1.transparency_service_pb2 import ExplainNoOfferRequest
+from gig.v1 import pb
 from services.ingest.intake import PendingBatch
 from tests.sizes import costly
 from tests.support.hand_market import HandMarket, hand_market
@@ -47,12 +43,12 @@ class Street:
         runtime = self.market.host.runtime
         await runtime.submit(Command(request, item_id=job_id, live=runtime.positions), lambda _market: None)
 
-    def job(self, job_id: str = "job") -> job_pb.Job:
+    def job(self, job_id: str = "job") -> pb.Job:
         return queries.job(self.market.host.runtime.market, job_id)
 
     async def go_online(self, metres: float, driver: str = "bo") -> None:
         self.metres[driver] = metres
-        await self.do(courier_pb.GoOnlineRequest(courier_id=driver, online=go_online(north(metres))))
+        await self.do(pb.GoOnlineRequest(courier_id=driver, online=go_online(north(metres))))
 
     async def drive(self, to_m: float, seconds: int, accuracy_m: float | None, driver: str = "bo") -> None:
         from_m = self.metres[driver]
@@ -64,7 +60,7 @@ class Street:
 
     def send_fix(self, accuracy_m: float, driver: str = "bo") -> None:
         latitude, longitude = north(self.metres[driver])
-        batch = courier_pb.LocationBatch(latitudes=[latitude], longitudes=[longitude], accuracies_metres=[accuracy_m])
+        batch = pb.LocationBatch(latitudes=[latitude], longitudes=[longitude], accuracies_metres=[accuracy_m])
         number = queries.courier_number(self.market.host.runtime.market, driver)
         received_ms = self.market.clock.now() // 1000
         intake = self.market.host.positions.intake
@@ -73,7 +69,7 @@ class Street:
 
     async def order(self, job_id: str = "job") -> str:
         """Order a ride, and return the driver who is offered it."""
-        await self.do(PlaceJobRequest(client_id=f"rider-of-{job_id}", spec=spec(HERE, north(-3000))), job_id)
+        await self.do(pb.PlaceJobRequest(client_id=f"rider-of-{job_id}", spec=spec(HERE, north(-3000))), job_id)
         await self.market.pass_(10)
         await self.market.round()
         return self.job(job_id).courier_id
@@ -84,15 +80,15 @@ class Street:
 
     async def accept_offer(self) -> None:
         await self.order()
-        answer = courier_pb.OfferAnswer(offer_id=self.job().offer_id, answer=courier_pb.ANSWER_ACCEPT)
-        await self.do(courier_pb.AnswerOfferRequest(courier_id="bo", answer=answer))
+        answer = pb.OfferAnswer(offer_id=self.job().offer_id, answer=pb.ANSWER_ACCEPT)
+        await self.do(pb.AnswerOfferRequest(courier_id="bo", answer=answer))
 
     async def report(self, step: str) -> None:
-        progress = courier_pb.Progress(job_id="job", step=f"PROGRESS_STEP_{step}")
-        await self.do(courier_pb.ReportProgressRequest(courier_id="bo", progress=progress))
+        progress = pb.Progress(job_id="job", step=f"PROGRESS_STEP_{step}")
+        await self.do(pb.ReportProgressRequest(courier_id="bo", progress=progress))
 
     async def cancel(self, job_id: str = "job") -> None:
-        await self.do(CancelJobRequest(client_id=f"rider-of-{job_id}", job_id=job_id))
+        await self.do(pb.CancelJobRequest(client_id=f"rider-of-{job_id}", job_id=job_id))
 
 
 @pytest.fixture
@@ -120,7 +116,7 @@ class Story(NamedTuple):
     end: str = "NO_SHOW"
 
 
-async def play(streets, story: Story) -> job_pb.Job:
+async def play(streets, story: Story) -> pb.Job:
     async with streets() as street:
         await street.accept(1200)
         await street.drive(story.stop_m, 120, story.accuracy_m)
@@ -165,7 +161,7 @@ async def test_neither_a_false_arrival_nor_bad_gps_pays_and_an_honest_driver_is_
 
     if not (is_there and is_usable) and story.end != "RIDE":
         assert (money.fare_minor_units, money.pay_minor_units) == (0, 0)
-        assert job.fault != job_pb.FAULT_CLIENT
+        assert job.fault != pb.FAULT_CLIENT
         assert money.held_minor_units >= FEE, "the pin or the phone may be wrong"
     elif not is_there:
         without_report = (await play(streets, story._replace(reports_arrival=False))).money
@@ -211,7 +207,7 @@ async def test_the_desk_sees_a_driver_who_falsely_reported_arriving_as_late(stre
         await street.accept(450)
         await street.report("ARRIVED")
         await street.drive(450, 1020, 10)
-        assert [item.kind for item in await street.market.attention()] == [oversight_pb.ATTENTION_KIND_LATE_PICKUP]
+        assert [item.kind for item in await street.market.attention()] == [pb.ATTENTION_KIND_LATE_PICKUP]
 
 
 @pytest.mark.parametrize(
@@ -227,7 +223,7 @@ async def test_the_desk_sees_a_driver_who_falsely_reported_arriving_as_late(stre
 async def test_a_taxi_gets_its_turn_only_at_the_rank(streets, metres, seconds, accuracy_m, reason) -> None:
     async with streets() as street:
         rank = square(HERE[1] - 0.0005, HERE[0] - 0.0005, 0.001, name="rank", rule="queue")  # 56 m to its north edge
-        await street.do(oversight_pb.SetZonesRequest(geojson=collection(rank), operator_id="olu"))
+        await street.do(pb.SetZonesRequest(geojson=collection(rank), operator_id="olu"))
         for driver in ("first", "second"):
             await street.go_online(0, driver)
             await street.market.pass_(10)
@@ -235,7 +231,7 @@ async def test_a_taxi_gets_its_turn_only_at_the_rank(streets, metres, seconds, a
         await street.drive(metres, seconds, accuracy_m, "first")
         assert await street.order() == ("second" if reason else "first")
         if reason:
-            request = ExplainNoOfferRequest(job_id="job", courier_id="first")
+            request = pb.ExplainNoOfferRequest(job_id="job", courier_id="first")
             (explained,) = (await street.market.transparency.ExplainNoOffer(request)).rounds
             assert (explained.verified, explained.sentence.endswith(f"{reason}.")) == (True, True)
 

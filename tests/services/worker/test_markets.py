@@ -19,7 +19,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import DamagedLog, DispatchError, MarketHeld, StaleWriter
 from dispatcher.log.store import open_pool
 from dispatcher.market import queries
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from services.local.postgres import EmbeddedPostgres
 from services.runtime.metrics import Registry
 from services.runtime.settings import Settings
@@ -47,7 +47,9 @@ class Process:
         self.registry = registry
 
     async def place(self, market_id: str, job_id: str) -> None:
-        command = Command(PlaceJobRequest(client_id="ann", spec=spec((40.75, -73.98), (40.76, -73.97))), item_id=job_id)
+        command = Command(
+            pb.PlaceJobRequest(client_id="ann", spec=spec((40.75, -73.98), (40.76, -73.97))), item_id=job_id
+        )
         await self.served.supervisors[market_id].host.runtime.submit(command, lambda _market: None)
 
     def jobs(self, market_id: str) -> set[str]:

@@ -7,7 +7,7 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core.errors import PolicyError
-from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pb
 from services.runtime.settings import resolve
 from services.worker.markets import load_market_config
 from tests.support.hand_market import hand_market
@@ -28,10 +28,10 @@ def test_a_server_starts_with_every_preset_that_it_lists(name: str) -> None:
 
 async def test_a_market_of_rides_refuses_a_planar_model_and_goes_on(pool, postgres, tmp_path) -> None:
     async with hand_market(pool, postgres, tmp_path, policy.load("rides")) as market:
-        listed = (await market.oversight.ComparePolicy(oversight_pb.ComparePolicyRequest())).presets
+        listed = (await market.oversight.ComparePolicy(pb.ComparePolicyRequest())).presets
         assert {"delivery", "rides"} <= set(listed)
         assert not {"mdrp", "cargo", "cargo-pooled"} & set(listed)
-        planar = oversight_pb.SetPolicyRequest(request_id="planar", operator_id="olu", policy=policy.load("mdrp"))
+        planar = pb.SetPolicyRequest(request_id="planar", operator_id="olu", policy=policy.load("mdrp"))
         with pytest.raises(grpc.aio.AioRpcError, match="delivery or rides") as refused:
             await market.oversight.SetPolicy(planar)
         assert refused.value.code() == grpc.StatusCode.INVALID_ARGUMENT

@@ -11,7 +11,7 @@ from google.protobuf.message_factory import GetMessageClass
 
 from dispatcher.core.money import DIGITS
 from dispatcher.core.roles import Role
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.calls.contract import METHODS
 from services.worker.host.responses import Recipient, finish
 
@@ -27,7 +27,7 @@ def fill(message: Message, above: tuple[str, ...] = ()) -> None:
             continue
         for place in range(2 if field.is_repeated else 1):
             inner = getattr(message, field.name).add() if field.is_repeated else getattr(message, field.name)
-            if isinstance(inner, types_pb.Money):
+            if isinstance(inner, pb.Money):
                 inner.currency_code = CODES[(len(above) + place) % len(CODES)]
             else:
                 inner.SetInParent()
@@ -35,7 +35,7 @@ def fill(message: Message, above: tuple[str, ...] = ()) -> None:
 
 
 def holds_money(kind: Descriptor, above: tuple[str, ...]) -> bool:
-    if kind.full_name == types_pb.Money.DESCRIPTOR.full_name:
+    if kind.full_name == pb.Money.DESCRIPTOR.full_name:
         return True
     return kind.full_name not in above and any(
         field.message_type is not None and holds_money(field.message_type, (*above, kind.full_name))
@@ -43,12 +43,12 @@ def holds_money(kind: Descriptor, above: tuple[str, ...]) -> bool:
     )
 
 
-def amounts(message: Message) -> Iterator[types_pb.Money]:
+def amounts(message: Message) -> Iterator[pb.Money]:
     for field, value in message.ListFields():
         if field.message_type is not None:
             values = value if field.is_repeated else (value,)
             for one in values:
-                if isinstance(one, types_pb.Money):
+                if isinstance(one, pb.Money):
                     yield one
                 else:
                     yield from amounts(one)

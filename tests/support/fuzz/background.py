@@ -8,8 +8,7 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from load_tests.cities.city import CityPoint, Demand, GeneratedCity, Leg, draw_requests
 from load_tests.load_generator.people.audit import AckLog
 from load_tests.load_generator.people.courier import Shift
@@ -30,17 +29,17 @@ CLIENTS = 20
 JOBS_PER_S = 2.0
 
 
-def random_position(rng: np.random.Generator) -> types_pb.Position:
+def random_position(rng: np.random.Generator) -> pb.Position:
     """Return a random position in the area."""
     latitude, longitude = (centre + float(rng.uniform(-REACH, REACH)) for centre in CENTRE)
-    return types_pb.Position(latitude=latitude, longitude=longitude)
+    return pb.Position(latitude=latitude, longitude=longitude)
 
 
-def random_job(rng: np.random.Generator, skill: str) -> job_pb.JobSpec:
+def random_job(rng: np.random.Generator, skill: str) -> pb.JobSpec:
     """Return a random ride or delivery in the area that requires a skill."""
-    kind = types_pb.JOB_KIND_RIDE if rng.random() < 0.5 else types_pb.JOB_KIND_DELIVERY
-    pickup, dropoff = (types_pb.Place(position=random_position(rng)) for _ in range(2))
-    return job_pb.JobSpec(kind=kind, pickup=pickup, dropoff=dropoff, skills=[skill])
+    kind = pb.JOB_KIND_RIDE if rng.random() < 0.5 else pb.JOB_KIND_DELIVERY
+    pickup, dropoff = (pb.Place(position=random_position(rng)) for _ in range(2))
+    return pb.JobSpec(kind=kind, pickup=pickup, dropoff=dropoff, skills=[skill])
 
 
 class _SmallCity(GeneratedCity):
@@ -48,7 +47,7 @@ class _SmallCity(GeneratedCity):
 
     def demands(self, rng: np.random.Generator, jobs_per_minute: float) -> Iterator[Demand]:
         """Yield rides and deliveries in turn, at a steady rate."""
-        kinds = itertools.cycle((types_pb.JOB_KIND_RIDE, types_pb.JOB_KIND_DELIVERY))
+        kinds = itertools.cycle((pb.JOB_KIND_RIDE, pb.JOB_KIND_DELIVERY))
         for number, kind in enumerate(kinds):
             pickup, dropoff = self.homes(rng, 2)
             yield Demand(
@@ -120,6 +119,6 @@ class BackgroundTraffic:
         """Stop everyone and close the connections."""
         await self._load.close()
 
-    def _count(self, job: job_pb.Job, _courier_id: str) -> None:
+    def _count(self, job: pb.Job, _courier_id: str) -> None:
         self.served.add(job.job_id)
         self._job_completed.set()

@@ -18,7 +18,7 @@ import pyarrow.parquet as pq
 from google.protobuf import proto  # type: ignore[attr-defined]  # its types are missing
 from hypothesis import strategies as st
 
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from tests.support.fuzz.contract import RARELY, changes
 
 # Typical wrong input where a number, a name or a position is expected.
@@ -208,7 +208,7 @@ def _log(draw: st.DrawFn, data: bytes) -> bytes:
     """Change, remove or repeat one event of a log."""
     file = io.BytesIO(data)
     out = io.BytesIO()
-    events = list(iter(lambda: proto.parse_length_prefixed(events_pb.Event, file), None))
+    events = list(iter(lambda: proto.parse_length_prefixed(pb.Event, file), None))
     index = draw(st.integers(0, len(events) - 1))
     event = events[index]
 

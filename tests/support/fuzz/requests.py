@@ -22,12 +22,7 @@ from dispatcher import policy
 from dispatcher.core.messages import get_descriptor
 from dispatcher.core.roles import Role
 from dispatcher.policy.defaults import without_client_limits
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import series_pb2 as series_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.calls.contract import METHODS, get_method_path
 from services.calls.methods import METHOD_TABLE
 from tests.support.floors import add_floors
@@ -53,9 +48,9 @@ SKILL = "fuzz"
 LEARNED = ("job_id", "quote_id", "decision_id", "review_id", "series_id", "change_id", "sha256")
 REMEMBERED = 12
 NEXT_STEP = {
-    job_pb.JOB_STATE_ASSIGNED: courier_pb.PROGRESS_STEP_ARRIVED,
-    job_pb.JOB_STATE_AT_PICKUP: courier_pb.PROGRESS_STEP_PICKED_UP,
-    job_pb.JOB_STATE_PICKED_UP: courier_pb.PROGRESS_STEP_COMPLETED,
+    pb.JOB_STATE_ASSIGNED: pb.PROGRESS_STEP_ARRIVED,
+    pb.JOB_STATE_AT_PICKUP: pb.PROGRESS_STEP_PICKED_UP,
+    pb.JOB_STATE_PICKED_UP: pb.PROGRESS_STEP_COMPLETED,
 }
 ZONE_RULES = ("queue", "surge_override", "no_pickup", "no_dropoff", "no_entry", "service_area")
 ZONE = "rank"
@@ -63,7 +58,7 @@ ZONE = "rank"
 OMITTED_ID_SHARE = 0.1
 
 
-def fuzzed_policy() -> policy_pb.Policy:
+def fuzzed_policy() -> pb.Policy:
     """Return the policy of a fuzzed market: most features are on, rounds are frequent, and old positions count."""
     fuzzed = without_client_limits(policy.load("city"))
     add_floors(fuzzed, "prop22")
@@ -107,23 +102,23 @@ _REPETITIONS = st.sampled_from(("FREQ=DAILY", "FREQ=WEEKLY;BYDAY=MO,WE;BYHOUR=8,
 _ZONES = st.builds(zones, st.sampled_from(ZONE_RULES), st.sampled_from((0.002, 0.02, 1e-9, 49.0)))
 # Messages whose valid values do not follow from the rules of their fields.
 TEMPLATES: dict[str, st.SearchStrategy[Any]] = {
-    "gig.v1.Position": st.builds(types_pb.Position, latitude=_LATITUDES, longitude=_LONGITUDES),
+    "gig.v1.Position": st.builds(pb.Position, latitude=_LATITUDES, longitude=_LONGITUDES),
     "gig.v1.LocationBatch": st.builds(
-        courier_pb.LocationBatch, latitudes=st.tuples(_LATITUDES), longitudes=st.tuples(_LONGITUDES)
+        pb.LocationBatch, latitudes=st.tuples(_LATITUDES), longitudes=st.tuples(_LONGITUDES)
     ),
     "gig.v1.Policy": st.builds(fuzzed_policy),
-    "gig.v1.Recurrence": st.builds(series_pb.Recurrence, rule=_REPETITIONS, time_zone=_TIME_ZONES),
+    "gig.v1.Recurrence": st.builds(pb.Recurrence, rule=_REPETITIONS, time_zone=_TIME_ZONES),
     "gig.v1.CalendarPeriod": st.builds(
-        partial(pay_pb.CalendarPeriod, length=pay_pb.PERIOD_LENGTH_WEEK),
+        partial(pb.CalendarPeriod, length=pb.PERIOD_LENGTH_WEEK),
         date=st.dates().map(str),
         time_zone=_TIME_ZONES,
     ),
 }
 # Half of the jobs have no optional parts, so that the market accepts and serves them.
-_PLACES = st.builds(types_pb.Place, position=TEMPLATES["gig.v1.Position"])
+_PLACES = st.builds(pb.Place, position=TEMPLATES["gig.v1.Position"])
 TEMPLATES["gig.v1.JobSpec"] = st.one_of(
-    st.builds(partial(job_pb.JobSpec, kind=types_pb.JOB_KIND_RIDE), pickup=_PLACES, dropoff=_PLACES),
-    messages(get_descriptor(job_pb.JobSpec), TEMPLATES),
+    st.builds(partial(pb.JobSpec, kind=pb.JOB_KIND_RIDE), pickup=_PLACES, dropoff=_PLACES),
+    messages(get_descriptor(pb.JobSpec), TEMPLATES),
 )
 
 
@@ -212,7 +207,7 @@ class KnownIds:
 
 
 def bind(
-    draft: Draft, rng: random.Random, known: KnownIds, courier: courier_pb.Courier, job: job_pb.Job, now_s: int
+    draft: Draft, rng: random.Random, known: KnownIds, courier: pb.Courier, job: pb.Job, now_s: int
 ) -> tuple[str, str]:
     """Put this courier and job into the draft's message, apply its changes, and return the caller's role and id."""
     request = draft.message
@@ -256,7 +251,7 @@ def fill_in_own_id(draft: Draft, role: str, caller: str) -> None:
         setattr(draft.message, name, caller)
 
 
-def _adjust(message: Any, rng: random.Random, job: job_pb.Job, role: str, now_s: int) -> None:
+def _adjust(message: Any, rng: random.Random, job: pb.Job, role: str, now_s: int) -> None:
     """Fit a message to the state of the market, so that more requests are accepted."""
     match message.DESCRIPTOR.name:
         case "Timestamp":
@@ -265,13 +260,13 @@ def _adjust(message: Any, rng: random.Random, job: job_pb.Job, role: str, now_s:
             message.skills[:] = [rng.choice((SKILL, SKILL, background.SKILL))]
         case "CourierProfile":
             message.skills[:] = [SKILL]
-            message.vehicle_type = types_pb.VEHICLE_TYPE_CAR
+            message.vehicle_type = pb.VEHICLE_TYPE_CAR
         case "OfferAnswer" if rng.random() < 0.8:
-            message.answer = courier_pb.ANSWER_ACCEPT
+            message.answer = pb.ANSWER_ACCEPT
         case "Progress" if rng.random() < 0.8:
             message.step = NEXT_STEP.get(job.state, message.step)
         case "RateJobRequest":
-            message.rater = job_pb.ACTOR_CLIENT if role == Role.CLIENT else job_pb.ACTOR_COURIER
+            message.rater = pb.ACTOR_CLIENT if role == Role.CLIENT else pb.ACTOR_COURIER
         case "AddProofRequest":
             message.content = b"\x89PNG\r\n\x1a\n" + message.content
         case "CreateSeriesRequest" | "ChangeSeriesRequest":

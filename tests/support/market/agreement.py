@@ -7,7 +7,7 @@ from dispatcher.market import Market, queries
 from dispatcher.market.job_model.lifecycle import HELD, OFFERED, QUEUED
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel import plans
-from gig.v1.courier_service_pb2 import COURIER_STATE_OFFLINE
+from gig.v1 import pb
 
 
 def check_records_agree(market: Market) -> None:
@@ -38,7 +38,7 @@ def check_columns_agree(state: MarketState) -> None:
     columns = state.columns
     for courier_id, courier in state.couriers.items():
         number = state.courier_index[courier_id]
-        is_online = courier.state != COURIER_STATE_OFFLINE
+        is_online = courier.state != pb.COURIER_STATE_OFFLINE
         is_on_break = courier.HasField("break_start_time")
         assert (courier_id in queries.couriers_on_break(market)) == is_on_break
         assert (courier in queries.couriers_keeping_goods(market)) == bool(courier.job_ids and not is_online)

@@ -10,8 +10,7 @@ from dispatcher.core.commands import Command
 from dispatcher.explain.no_offer import Reruns
 from dispatcher.market import Market, queries
 from geo.travel.roads.model import Roads
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, in_queue
 from tests.support.zones import collection, square
 
@@ -21,7 +20,7 @@ EAST = (40.75, -73.960)
 NEAR_EAST = (40.7505, -73.961)
 
 
-def sharing(**changes: object) -> policy_pb.Policy:
+def sharing(**changes: object) -> pb.Policy:
     chosen = policy.load("shared")
     for name, value in changes.items():
         setattr(chosen.matching.sharing, name, value)
@@ -56,7 +55,7 @@ TERMINAL = (40.05, -73.95)
 CAR_PARK = (40.04, -73.96)
 
 
-def queues(no_shows: int = 1) -> policy_pb.Policy:
+def queues(no_shows: int = 1) -> pb.Policy:
     chosen = policy.load("plain")
     chosen.queues.no_shows = no_shows
     chosen.queues.exit_grace.seconds = 60
@@ -78,7 +77,7 @@ class Airport(MarketHarness):
 
 def rerun_rounds(
     harness: MarketHarness, courier_id: str, job_id: str = "job", roads: Roads | None = None
-) -> transparency_pb.ExplainNoOfferResponse:
+) -> pb.ExplainNoOfferResponse:
     """Return the explanation, computed from the log and the table of the roads."""
     rounds = {event.round_settled.state_sequence: event for event in harness.log if event.HasField("round_settled")}
     reruns = Reruns(job_id=job_id, courier_id=courier_id)
@@ -91,7 +90,7 @@ def rerun_rounds(
 
 def why(
     harness: MarketHarness, courier_id: str, job_id: str = "job", roads: Roads | None = None
-) -> transparency_pb.ExplainNoOfferResponse:
+) -> pb.ExplainNoOfferResponse:
     """Return the explanation, and check that each of its rounds verifies."""
     answer = rerun_rounds(harness, courier_id, job_id, roads)
     assert all(one.verified for one in answer.rounds if one.HasField("time"))

@@ -4,21 +4,18 @@ from __future__ import annotations
 
 from dispatcher.core.commands import Command, PositionUpdate
 from dispatcher.market import queries
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.operations_service_pb2 import Assignment
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, Phone, intervention
 
 BY = {"operator_id": "olu", "reason": "the client is ill"}
-OFFER = transparency_pb.ASSIGNMENT_MODE_OFFER
-AGREED = transparency_pb.ASSIGNMENT_MODE_AGREED
+OFFER = pb.ASSIGNMENT_MODE_OFFER
+AGREED = pb.ASSIGNMENT_MODE_AGREED
 
 
-def to(courier_id: str = "bo", mode: int = OFFER, **more: object) -> Assignment:
+def to(courier_id: str = "bo", mode: int = OFFER, **more: object) -> pb.Assignment:
     if mode == AGREED:
         more.setdefault("evidence", "on the phone at 9:12")
-    return Assignment(courier_id=courier_id, mode=mode, **more)
+    return pb.Assignment(courier_id=courier_id, mode=mode, **more)
 
 
 def assign(harness: MarketHarness, job_id: str = "job", seen: PositionUpdate | None = None, **more: object) -> list:
@@ -29,18 +26,18 @@ def restrict(harness: MarketHarness, notice_s: float, subject_id: str = "bo") ->
     """Let reviewers restrict an account ``notice_s`` after the review was opened."""
     harness.online("bo")
     harness.wait(60)
-    harness.do(Command(OpenReviewRequest(subject_id=subject_id, operator_id="olu", statement="asked by the police")))
+    harness.do(Command(pb.OpenReviewRequest(subject_id=subject_id, operator_id="olu", statement="asked by the police")))
     review_id = next(iter(queries.reviews(harness.market)))
     harness.wait(notice_s)
     for reviewer in ("ria", "rob"):
         if queries.reviews(harness.market):
-            harness.do(Command(ClaimReviewRequest(reviewer_id=reviewer, review_id=review_id)))
+            harness.do(Command(pb.ClaimReviewRequest(reviewer_id=reviewer, review_id=review_id)))
             harness.wait(60)
-            level = policy_pb.STANDING_LEVEL_RESTRICTED
+            level = pb.STANDING_LEVEL_RESTRICTED
             reason = "until it is clear"
             harness.do(
                 Command(
-                    DecideReviewRequest(
+                    pb.DecideReviewRequest(
                         reviewer_id=reviewer, review_id=review_id, outcome=1, reason=reason, level=level
                     )
                 )

@@ -12,12 +12,11 @@ from dispatcher.market.job_model.stops import to_stop_key
 from dispatcher.market.rounds.plan_checks import Plan, PlanProblem
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_pb2 import PlanStop
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness
 from tests.support.market.offers import sharing
 
-THREE = types_pb.Load(persons=3)
+THREE = pb.Load(persons=3)
 
 
 def at(north_m: float = 0, east_m: float = 0) -> tuple[float, float]:
@@ -49,7 +48,7 @@ def reserving() -> MarketHarness:
     return harness
 
 
-def checked_plan(harness: MarketHarness, courier_id: str, stops: Sequence[PlanStop]) -> Plan:
+def checked_plan(harness: MarketHarness, courier_id: str, stops: Sequence[pb.PlanStop]) -> Plan:
     """Return these stops with their ETAs, and the constraints that they break. They may belong to other jobs."""
     state = MarketState()
     Market(state).apply(harness.log)

@@ -8,29 +8,24 @@ from zoneinfo import ZoneInfo
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import series_pb2 as series_pb
-from gig.v1.courier_service_pb2 import ConfirmReservationRequest
-from gig.v1.series_pb2 import CreateSeriesRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, spec
 
 MINUTE = 60
 HOUR = 3600
 
 
-def scheduling(more: str = "") -> policy_pb.Policy:
+def scheduling(more: str = "") -> pb.Policy:
     """Return the default policy with reservations a day ahead, to confirm an hour before the pickup."""
     text = f'extends = "plain"\n[matching.scheduling]\noffer_ahead = "86400s"\n{more}'
     return policy.parse(text, "test")
 
 
-def scheduled(harness: MarketHarness, job_id: str = "job", in_s: float = 12 * HOUR, **more: object) -> job_pb.Job:
+def scheduled(harness: MarketHarness, job_id: str = "job", in_s: float = 12 * HOUR, **more: object) -> pb.Job:
     return harness.place(job_id, pickup_after=timestamp(harness.now + round(in_s * SECOND)), **more)
 
 
-def reserved(harness: MarketHarness, courier_id: str = "bo", **more: object) -> job_pb.Job:
+def reserved(harness: MarketHarness, courier_id: str = "bo", **more: object) -> pb.Job:
     """Place a scheduled job that a courier reserves at once."""
     job = scheduled(harness, **more)
     harness.wait(0)
@@ -38,11 +33,11 @@ def reserved(harness: MarketHarness, courier_id: str = "bo", **more: object) -> 
     return job
 
 
-def confirm(harness: MarketHarness, courier_id: str = "bo", job_id: str = "job") -> list[events_pb.Event]:
-    return harness.do(Command(ConfirmReservationRequest(courier_id=courier_id, job_id=job_id)))
+def confirm(harness: MarketHarness, courier_id: str = "bo", job_id: str = "job") -> list[pb.Event]:
+    return harness.do(Command(pb.ConfirmReservationRequest(courier_id=courier_id, job_id=job_id)))
 
 
-def until_pickup(harness: MarketHarness, left_s: float, job_id: str = "job") -> list[events_pb.Event]:
+def until_pickup(harness: MarketHarness, left_s: float, job_id: str = "job") -> list[pb.Event]:
     """Let time pass until so many seconds before the pickup, with everything that falls due on the way.
 
     If the job is confirmed then, run a round, which begins it if its courier must leave.
@@ -57,7 +52,7 @@ def until_pickup(harness: MarketHarness, left_s: float, job_id: str = "job") -> 
 
 def reservation_state(harness: MarketHarness, job_id: str = "job") -> str:
     state = harness.job(job_id).reservation.state
-    return job_pb.ReservationState.Name(state).removeprefix("RESERVATION_STATE_")
+    return pb.ReservationState.Name(state).removeprefix("RESERVATION_STATE_")
 
 
 NEW_YORK = ZoneInfo("America/New_York")
@@ -74,7 +69,7 @@ def local(time_us: int) -> str:
 
 def repeated(rule: str, first: str = "2023-11-15T07:45", **more: object) -> dict[str, object]:
     """Return the fields of a command for a ride that repeats. ``first``: its first pickup, in New York."""
-    recurrence = series_pb.Recurrence(rule=rule, time_zone="America/New_York", skipped_dates=more.pop("skipped", ()))
+    recurrence = pb.Recurrence(rule=rule, time_zone="America/New_York", skipped_dates=more.pop("skipped", ()))
     return {"client_id": "ann", "spec": spec(pickup_after=timestamp(at(first)), **more), "recurrence": recurrence}
 
 
@@ -83,11 +78,11 @@ def created(
 ) -> MarketHarness:
     """Return a market with the series "run" of Ann."""
     harness = harness or MarketHarness()
-    harness.do(Command(CreateSeriesRequest(**repeated(rule, first, **more)), item_id="run"))
+    harness.do(Command(pb.CreateSeriesRequest(**repeated(rule, first, **more)), item_id="run"))
     return harness
 
 
-def jobs(harness: MarketHarness) -> list[job_pb.Job]:
+def jobs(harness: MarketHarness) -> list[pb.Job]:
     """Return the jobs of the series as the market placed them."""
     return [event.job_placed.job for event in harness.log if event.job_placed.job.series_id == "run"]
 

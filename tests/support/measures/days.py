@@ -17,13 +17,7 @@ from dispatcher.core.commands import Command, EndLostJobs
 from dispatcher.core.times import HOUR_US, MINUTE_US, SECOND, timestamp
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.scheduler import Chore, Scheduler, SimulatedPositions
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
-from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
-from gig.v1.people_service_pb2 import SetProfileRequest
-from gig.v1.rating_service_pb2 import RateJobRequest
+from gig.v1 import pb
 from tests.sizes import full_only
 from tests.support.kit import SECRET, LatLng, MarketHarness, intervention, north
 from tests.support.measures.diary import AT_PICKUP, ON_JOB, WAITING, Diary
@@ -88,7 +82,7 @@ class _Scenario(MarketHarness):
         scripts = [self.order(), *(self.work(number) for number in range(COURIERS)), self.operate()]
         self.pauses = dict.fromkeys(scripts, 0)
 
-    def take(self, events: list[events_pb.Event]) -> list[events_pb.Event]:
+    def take(self, events: list[pb.Event]) -> list[pb.Event]:
         self.market.apply(events)
         self.diary.note_events(events)
         return events
@@ -134,7 +128,7 @@ class _Scenario(MarketHarness):
 
     def operate(self) -> Script:
         for courier_id, wage in WAGES.items():
-            self.do(Command(SetProfileRequest(person_id=courier_id, hourly_wage=wage), caller_id="olu"))
+            self.do(Command(pb.SetProfileRequest(person_id=courier_id, hourly_wage=wage), caller_id="olu"))
 
         for number in count():
             yield self.chance.randint(40, 55)
@@ -149,7 +143,7 @@ class _Scenario(MarketHarness):
             self.phones_to_lose += number % 2
             if number == 1:
                 self.policy.pays[0].base += 90
-                self.do(Command(SetPolicyRequest(policy=self.policy, operator_id="olu")))
+                self.do(Command(pb.SetPolicyRequest(policy=self.policy, operator_id="olu")))
 
     def thank(self, courier_id: str, job_id: str) -> Script:
         yield self.chance.randint(1, 12)
@@ -158,10 +152,12 @@ class _Scenario(MarketHarness):
             if self.chance.random() < share:
                 stars = self.chance.choice([1, 3, 4, 4, 5, 5, 5, 5])
                 tags = ["traffic"] if stars == 3 else []
-                self.do(Command(RateJobRequest(job_id=job_id, rater=rater, rater_id=rater_id, stars=stars, tags=tags)))
+                self.do(
+                    Command(pb.RateJobRequest(job_id=job_id, rater=rater, rater_id=rater_id, stars=stars, tags=tags))
+                )
 
         if self.chance.random() < 0.3:
-            self.do(Command(AddTipRequest(job_id=job_id, client_id=client_id, minor_units=200)))
+            self.do(Command(pb.AddTipRequest(job_id=job_id, client_id=client_id, minor_units=200)))
 
     # --- Couriers
 
@@ -178,7 +174,7 @@ class _Scenario(MarketHarness):
                 yield from self.wait_for_job(courier_id)
 
             if courier.is_working:
-                self.do(Command(courier_pb.GoOfflineRequest(courier_id=courier_id)))
+                self.do(Command(pb.GoOfflineRequest(courier_id=courier_id)))
             yield self.chance.randint(5, 20)
 
     def wait_for_job(self, courier_id: str) -> Script:
@@ -191,9 +187,9 @@ class _Scenario(MarketHarness):
         elif offer_id and courier_id not in WAGES and draw < 0.85:
             self.answer(offer_id, courier_id, accept=False)
         elif not offer_id and courier_id in WAGES and draw < 0.03:
-            self.do(Command(courier_pb.SetBreakRequest(courier_id=courier_id, on_break=True)))
+            self.do(Command(pb.SetBreakRequest(courier_id=courier_id, on_break=True)))
             yield self.chance.randint(5, 20)
-            self.do(Command(courier_pb.SetBreakRequest(courier_id=courier_id, on_break=False)))
+            self.do(Command(pb.SetBreakRequest(courier_id=courier_id, on_break=False)))
 
     def serve_jobs(self, courier_id: str) -> Script:
         attempts = self.diary.couriers[courier_id].attempts
@@ -203,16 +199,18 @@ class _Scenario(MarketHarness):
 
         if attempts and self.phones_to_lose:
             self.phones_to_lose -= 1
-            self.do(Command(events_pb.ContactLost(courier_id=courier_id, last_heard_time=timestamp(self.now))))
+            self.do(Command(pb.ContactLost(courier_id=courier_id, last_heard_time=timestamp(self.now))))
             while attempts:
                 yield 3
                 self.do(Command(EndLostJobs(courier_id=courier_id)))
-            self.do(Command(events_pb.ContactRegained(courier_id=courier_id)))
+            self.do(Command(pb.ContactRegained(courier_id=courier_id)))
 
         for job_id in list(attempts):
             yield self.chance.randint(4, 11)
             if self.chance.random() < 0.1:
-                toll = AddExpenseRequest(courier_id=courier_id, job_id=job_id, kind="EXPENSE_KIND_TOLL", minor_units=90)
+                toll = pb.AddExpenseRequest(
+                    courier_id=courier_id, job_id=job_id, kind="EXPENSE_KIND_TOLL", minor_units=90
+                )
                 self.do(Command(toll))
             yield from self.take_step(courier_id, job_id, WAITING, fates[job_id])
             self.pauses[self.thank(courier_id, job_id)] = 0
@@ -220,7 +218,7 @@ class _Scenario(MarketHarness):
     def pick_up(self, courier_id: str, job_id: str, fate: str) -> Script:
         yield 2 if fate == "cancelled early" else self.chance.randint(3, 6)
         if fate.startswith("cancelled"):
-            self.do(Command(CancelJobRequest(job_id=job_id, client_id=f"client-of-{job_id}")))
+            self.do(Command(pb.CancelJobRequest(job_id=job_id, client_id=f"client-of-{job_id}")))
             return
 
         yield from self.take_step(courier_id, job_id, AT_PICKUP, fate)

@@ -13,12 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from dispatcher.core.messages import value_name
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 # In the order of a job, which is also that of the alphabet.
 PHASES = WAITING, EN_ROUTE, AT_PICKUP, ON_JOB = "P1", "P2", "P2w", "P3"
@@ -92,7 +87,7 @@ class Offer:
     """An offer as it was made, and its end."""
 
     made_us: int
-    terms: offer_pb.Offer
+    terms: pb.Offer
     closed_us: int | None = None
     outcome: str = "open"
 
@@ -114,13 +109,13 @@ class Diary:
     """The rows of a day. Note everything in the order of time, and then call ``close``."""
 
     def __init__(self) -> None:
-        self.log: list[events_pb.Event] = []
+        self.log: list[pb.Event] = []
         self.spans: list[Span] = []
         self.postings: list[Posting] = []
         self.jobs: dict[str, Job] = {}
         self.offers: dict[str, Offer] = {}
-        self.ratings: list[rating_pb.Rating] = []
-        self.policies: list[tuple[int, policy_pb.Policy]] = []
+        self.ratings: list[pb.Rating] = []
+        self.policies: list[tuple[int, pb.Policy]] = []
         self.couriers: dict[str, Courier] = defaultdict(Courier)
 
     @property
@@ -142,7 +137,7 @@ class Diary:
         if phase == ON_JOB:
             self.jobs[job_id].picked_up_us = now_us
 
-    def note_events(self, events: Iterable[events_pb.Event]) -> None:
+    def note_events(self, events: Iterable[pb.Event]) -> None:
         for event in events:
             self.log.append(event)
             kind = event.WhichOneof("body")
@@ -195,16 +190,16 @@ class Diary:
                 self._note_answer(body, now_us)
             case "job_cancelled" | "job_released" | "job_failed" if body.courier_id:
                 attempt = self._end_span(body.courier_id, now_us).attempts.pop(body.job_id)
-                pay = sum(leg.minor_units for leg in body.postings.legs if leg.account == types_pb.ACCOUNT_COURIER)
+                pay = sum(leg.minor_units for leg in body.postings.legs if leg.account == pb.ACCOUNT_COURIER)
                 attempt.is_given_up = attempt.phase != ON_JOB
                 attempt.is_in_vain = attempt.is_given_up and not pay
 
-    def _note_answer(self, body: events_pb.OfferAnswered, now_us: int) -> None:
+    def _note_answer(self, body: pb.OfferAnswered, now_us: int) -> None:
         courier = self._end_span(body.courier_id, now_us)
         courier.offers -= 1
         offer = self.offers[body.offer_id]
         offer.closed_us = now_us
-        offer.outcome = value_name(courier_pb.OfferOutcome, body.outcome)
+        offer.outcome = value_name(pb.OfferOutcome, body.outcome)
         if offer.outcome != "accepted":
             return
 
@@ -219,7 +214,7 @@ class Diary:
                 job = body.job
                 base_fare = job.surge.base_fare_minor_units or job.fare.total.minor_units
                 self.jobs[job.job_id] = Job(
-                    kind=value_name(types_pb.JobKind, job.kind),
+                    kind=value_name(pb.JobKind, job.kind),
                     placed_us=now_us,
                     due_us=max(now_us, job.stops[0].after.ToMicroseconds(), job.due_pickup_time.ToMicroseconds()),
                     multiplier=(job.surge.multiplier_percent or 100) / 100,
@@ -250,9 +245,9 @@ class Diary:
             posting = Posting(
                 at_us=self.end_us,
                 job_id=job_id,
-                account=value_name(types_pb.Account, leg.account),
+                account=value_name(pb.Account, leg.account),
                 holder_id=leg.holder_id,
-                line=value_name(types_pb.PriceLineKind, leg.line),
+                line=value_name(pb.PriceLineKind, leg.line),
                 amount=leg.minor_units,
                 covers=covers,
                 event_kind=kind,

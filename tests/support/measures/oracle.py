@@ -17,9 +17,7 @@ import numpy as np
 import pytest
 
 from dispatcher.core.messages import value_name
-from gig.v1.job_pb2 import ACTOR_CLIENT, ACTOR_COURIER
-from gig.v1.policy_pb2 import ExclusionCause
-from gig.v1.rating_service_pb2 import Rating
+from gig.v1 import pb
 from tests.support.measures.diary import AT_PICKUP, EN_ROUTE, ON_JOB, PHASES, WAITING, Diary, Job, Offer, Posting, Span
 
 FOREVER_US = 2**62
@@ -55,7 +53,7 @@ class Part:
         return [offer for offer in offers if any(self.includes(offer.made_us, job.job_id) for job in offer.terms.jobs)]
 
     @property
-    def ratings(self) -> list[Rating]:
+    def ratings(self) -> list[pb.Rating]:
         ratings = self.diary.ratings
         return [rating for rating in ratings if self.includes(rating.release_time.ToMicroseconds(), rating.job_id)]
 
@@ -399,12 +397,12 @@ def compute_surge_recipients(part: Part) -> dict[str, float | None] | None:
 # --- Ratings
 
 
-def list_stars(part: Part, rater: int = ACTOR_CLIENT) -> list[int]:
+def list_stars(part: Part, rater: int = pb.ACTOR_CLIENT) -> list[int]:
     return [rating.stars for rating in part.ratings if rating.rater == rater]
 
 
 def count_ratings(part: Part) -> dict[str, float | None]:
-    counts = {"client": len(list_stars(part)), "courier": len(list_stars(part, ACTOR_COURIER))}
+    counts = {"client": len(list_stars(part)), "courier": len(list_stars(part, pb.ACTOR_COURIER))}
     return counts | {f"{side} share": divide(count, len(part.completed)) for side, count in counts.items()}
 
 
@@ -417,14 +415,14 @@ def compute_inflation(part: Part) -> dict[str, float] | None:
 
 
 def count_excluded_ratings(part: Part) -> dict[str, int] | None:
-    return dict(Counter(value_name(ExclusionCause, rating.cause) for rating in part.ratings if rating.cause)) or None
+    return dict(Counter(value_name(pb.ExclusionCause, rating.cause) for rating in part.ratings if rating.cause)) or None
 
 
-def group_counted_ratings(part: Part) -> list[list[Rating]]:
+def group_counted_ratings(part: Part) -> list[list[pb.Rating]]:
     """Return the ratings that count for each courier who was online, in order; none if the couriers are too few."""
     online = sum_hours(part.spans)
     own = part.ratings
-    by_courier: dict[str, list[Rating]] = {}
+    by_courier: dict[str, list[pb.Rating]] = {}
     for rating in part.diary.ratings:
         is_known = rating.release_time.ToMicroseconds() <= part.end_us or rating in own
         if is_known and rating.rated_id in online and not rating.cause:

@@ -12,7 +12,7 @@ import pytest
 from playwright.async_api import Page
 
 from gig.client import AsyncOperatorClient, AsyncRiderClient, ride
-from gig.v1.transparency_service_pb2 import INTERVENTION_KIND_ASSIGN_JOB
+from gig.v1 import pb
 from load_tests.load_generator.processes.server import ServerProcess, running_server
 from services.local.ports import free_port
 from tests.support.browser import running_browser
@@ -101,7 +101,9 @@ async def order_ride(server: ServerProcess) -> str:
 async def assign_ride_to_bo(server: ServerProcess) -> None:
     job_id = await order_ride(server)
     async with AsyncOperatorClient(server.target, "olu", server.wallet.token("operator", "olu")) as olu:
-        done = await olu.intervene(INTERVENTION_KIND_ASSIGN_JOB, "by phone", job_ids=[job_id], assignment=agreed("bo"))
+        done = await olu.intervene(
+            pb.INTERVENTION_KIND_ASSIGN_JOB, "by phone", job_ids=[job_id], assignment=agreed("bo")
+        )
     assert done.results[0].error == ""
 
 

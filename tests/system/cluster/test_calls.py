@@ -17,13 +17,10 @@ from google.protobuf.json_format import MessageToDict
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
 from gig.client import AsyncOperatorClient, AsyncRiderClient, NotAuthenticated
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
-from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
-from gig.v1.access_service_pb2 import SignOutRequest
 from load_tests.load_generator.processes.cluster import LocalCluster, running_cluster
 from office.reports import files
 from services.calls.caller import bearer
@@ -111,7 +108,7 @@ async def test_a_tracking_link_works_through_an_edge_without_a_token(cluster: Lo
     async with signed_channel(cluster.target, cluster.wallet) as channel:
         jobs = job_rpc.JobServiceStub(channel)
         job = (await jobs.PlaceJob(place_request("cy", (2.0, 2.0)))).job
-        link = (await jobs.GetTrackingLink(job_service_pb.GetTrackingLinkRequest(job_id=job.job_id))).link
+        link = (await jobs.GetTrackingLink(pb.GetTrackingLinkRequest(job_id=job.job_id))).link
     page, _, secret = link.partition("#")
     async with aiohttp.ClientSession() as http:
         async with http.post(f"{page}/job", json={"secret": secret}) as response:
@@ -121,7 +118,7 @@ async def test_a_tracking_link_works_through_an_edge_without_a_token(cluster: Lo
 
 
 async def test_a_representative_gets_a_document_in_their_language_through_an_edge(cluster: LocalCluster) -> None:
-    request = transparency_pb.GetReportRequest(kind="REPORT_KIND_EVALUATION", format="REPORT_FORMAT_PDF")
+    request = pb.GetReportRequest(kind="REPORT_KIND_EVALUATION", format="REPORT_FORMAT_PDF")
     metadata = *bearer(cluster.wallet.token("representative", "rita")), ("accept-language", "fr")
     async with grpc.aio.insecure_channel(cluster.target) as channel:
         response = await transparency_rpc.TransparencyServiceStub(channel).GetReport(request, metadata=metadata)
@@ -144,9 +141,9 @@ async def test_a_device_works_on_every_edge_until_a_sign_out_on_one_ends_all_its
         metadata = bearer(token)
         jobs = job_rpc.JobServiceStub(channel)
         job_id = (await jobs.PlaceJob(place_request("ivy", (5.0, 5.0)), metadata=metadata)).job.job_id
-        watch = jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=job_id), metadata=metadata)
+        watch = jobs.WatchJob(pb.WatchJobRequest(job_id=job_id), metadata=metadata)
         shift = courier_rpc.CourierServiceStub(channel).Connect(metadata=metadata)
-        await shift.write(courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id="ivy")))
+        await shift.write(pb.ConnectRequest(hello=pb.Hello(courier_id="ivy")))
         await asyncio.gather(watch.read(), shift.read())
         asked = envelope(json.dumps({"jobId": job_id}).encode())
         headers = dict(metadata)
@@ -157,7 +154,7 @@ async def test_a_device_works_on_every_edge_until_a_sign_out_on_one_ends_all_its
         async with await open_stream(http, "/api/PageService/WatchPublicOverview", {}) as public:
             assert "overview" in await next_message(public)
 
-        await operator.call(SignOutRequest(person_id="ivy", all_devices=True))
+        await operator.call(pb.SignOutRequest(person_id="ivy", all_devices=True))
         for stream in (watch, shift):
             with pytest.raises(grpc.aio.AioRpcError, match="signed out"):
                 await read_to_the_end(stream)
@@ -197,7 +194,7 @@ async def test_a_trace_goes_from_the_caller_through_the_edge_to_the_worker(
         metadata = (("traceparent", TRACEPARENT),)
         await jobs.PlaceJob(place_request("anna", (1.0, 1.0)), metadata=metadata)
         with pytest.raises(grpc.aio.AioRpcError):
-            await jobs.GetJob(job_service_pb.GetJobRequest(job_id="unknown"), metadata=metadata)
+            await jobs.GetJob(pb.GetJobRequest(job_id="unknown"), metadata=metadata)
     edge = await collector.span("gig.edge", "JobService/PlaceJob")
     worker = await collector.span("gig.worker", "JobService/PlaceJob")
     assert (edge["parent"], worker["parent"]) == (CALLER, edge["id"])

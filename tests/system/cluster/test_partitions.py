@@ -18,8 +18,8 @@ from pathlib import Path
 import grpc
 import pytest
 
-from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
+from gig.v1 import pb
 from load_tests.load_generator.people.clients import place_request
 from load_tests.load_generator.processes.cluster import Heartbeats, LocalCluster, running_cluster, track_heartbeats
 from load_tests.load_generator.processes.partition import Network, Wire, open_network, wire_to
@@ -109,7 +109,7 @@ class WiredCluster:
                         raise
 
     async def list_job_ids(self) -> list[str]:
-        request = job_service_pb.ListJobsRequest(client_id="ann")
+        request = pb.ListJobsRequest(client_id="ann")
         response = await self.jobs.ListJobs(request, metadata=self.cluster.wallet.client("ann"))
         return sorted(job.job_id for job in response.jobs)
 

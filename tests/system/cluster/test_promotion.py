@@ -11,8 +11,7 @@ import grpc
 from nats.aio.msg import Msg
 
 from gig.client.retries import Retries
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from load_tests.load_generator.people.people import DISCONNECTED_CODES, People
 from load_tests.load_generator.processes.cluster import running_cluster, track_heartbeats
 from services.feed.messages import parse_event, read_events
@@ -29,7 +28,7 @@ RIDE = place_request("ann", (1.0, 1.0)).spec
 PATIENT = Retries(limit_s=240.0, longest_pause_s=0.2, codes=DISCONNECTED_CODES)
 
 
-async def published_until(messages: AsyncIterator[Msg], job: job_pb.Job) -> list[events_pb.Event]:
+async def published_until(messages: AsyncIterator[Msg], job: pb.Job) -> list[pb.Event]:
     """Return the next events of the feed, up to the first one about a job."""
     events = []
     while True:
@@ -76,7 +75,7 @@ async def test_a_cluster_reports_what_a_replica_lacked_and_leaves_the_old_primar
             later = await ann.place(RIDE)
             assert any(event.market_resumed.lost_events for event in await published_until(messages, later))
             await ann.cancel(kept)
-            assert [job.state async for job in watch][-1] == job_pb.JOB_STATE_CANCELLED
+            assert [job.state async for job in watch][-1] == pb.JOB_STATE_CANCELLED
 
         # The old primary accepts writes again. It is the first host of the next owner, and of a feed that starts now.
         await feed.end(kill=True)

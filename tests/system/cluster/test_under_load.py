@@ -20,12 +20,9 @@ import pytest
 
 from dispatcher.core.times import timestamp
 from dispatcher.log.sql import query
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from gig.v1 import transparency_service_pb2_grpc as rpc
-from gig.v1 import types_pb2 as types_pb
 from load_tests.benchmarks import failover
 from load_tests.benchmarks.busy_cluster import EDGES, MARKETS, NATS_SERVERS, BusyCluster, Load, busy_cluster
 from load_tests.load_generator.people.scenario import LoadScenario
@@ -150,7 +147,7 @@ async def test_no_call_fails_while_edges_are_replaced_if_grpc_repeats_calls_as_d
         jobs = job_rpc.JobServiceStub(channel)
         replacing = asyncio.create_task(replace_edges(cluster))
         while not replacing.done():
-            await jobs.ListJobs(job_service_pb.ListJobsRequest(client_id="anna"), metadata=anna)
+            await jobs.ListJobs(pb.ListJobsRequest(client_id="anna"), metadata=anna)
         await replacing
     await cluster.time_first_responses(monotonic())
     assert {call.rpartition(" ")[2] for call in await cluster.pop_failed_calls()} <= {"UNAVAILABLE", "CANCELLED"}
@@ -159,14 +156,12 @@ async def test_no_call_fails_while_edges_are_replaced_if_grpc_repeats_calls_as_d
 async def use(load: LoadScenario) -> None:
     """Place a job for tomorrow and cancel it, so that the market has data about the person."""
     pickup, dropoff = load.run.city.homes(np.random.default_rng(1), 2)
-    spec = job_pb.JobSpec(kind=types_pb.JOB_KIND_RIDE, pickup=pickup.place(), dropoff=dropoff.place())
+    spec = pb.JobSpec(kind=pb.JOB_KIND_RIDE, pickup=pickup.place(), dropoff=dropoff.place())
     spec.pickup_after.CopyFrom(timestamp(load.clock.to_unix_us(load.clock.seconds() + LATER_S)))
     stub = job_rpc.JobServiceStub(load.channels[0])
     own = load.wallet.client(PERSON)
-    placed = await stub.PlaceJob(
-        job_service_pb.PlaceJobRequest(request_id="place", client_id=PERSON, spec=spec), metadata=own
-    )
-    cancel = job_service_pb.CancelJobRequest(
+    placed = await stub.PlaceJob(pb.PlaceJobRequest(request_id="place", client_id=PERSON, spec=spec), metadata=own)
+    cancel = pb.CancelJobRequest(
         request_id="cancel", client_id=PERSON, job_id=placed.job.job_id, reason=f"{PERSON} has other plans"
     )
     await stub.CancelJob(cancel, metadata=own)
@@ -177,7 +172,7 @@ async def test_an_erasure_is_complete_although_the_market_moves_meanwhile(cluste
     load = cluster.loads[MARKETS[0]]
     await use(load)
     await cluster.until_redundant()
-    request = transparency_pb.EraseMyDataRequest(request_id="erase", person_id=PERSON)
+    request = pb.EraseMyDataRequest(request_id="erase", person_id=PERSON)
     stub = rpc.TransparencyServiceStub(load.channels[0])
     erasing = asyncio.ensure_future(stub.EraseMyData(request, metadata=load.wallet.fresh("client", PERSON)))
     await operations.move(cluster.workers.connection, market_id, cluster.workers.find_standbys(market_id)[0])

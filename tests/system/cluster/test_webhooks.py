@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from gig.client import AsyncOperatorClient
-from gig.v1.job_service_pb2 import GetTrackingLinkRequest, PlaceJobRequest
-from gig.v1.webhook_service_pb2 import SetWebhookRequest
+from gig.v1 import pb
 from load_tests.load_generator.processes.cluster import running_cluster
 from tests.support.kit import spec
 from tests.support.receiving import HANG, receiving
@@ -17,10 +16,10 @@ async def test_a_standby_repeats_the_message_of_a_crashed_worker() -> None:
         first = await cluster.add_worker("worker-1", ["paris"], "--allow-private-endpoints", *URL)
         edge = await cluster.add_edge("edge-1")
         async with AsyncOperatorClient(edge.target, "olu", edge.wallet.token("operator", "olu")) as olu:
-            receiver.secret = (await olu.call(SetWebhookRequest(client_id="shop", url=receiver.url))).secret
+            receiver.secret = (await olu.call(pb.SetWebhookRequest(client_id="shop", url=receiver.url))).secret
             await cluster.add_worker("worker-2", ["paris"], "--allow-private-endpoints", *URL)
-            job = (await olu.call(PlaceJobRequest(client_id="shop", spec=spec()))).job
-            link = (await olu.call(GetTrackingLinkRequest(job_id=job.job_id))).link
+            job = (await olu.call(pb.PlaceJobRequest(client_id="shop", spec=spec()))).job
+            link = (await olu.call(pb.GetTrackingLinkRequest(job_id=job.job_id))).link
         await receiver.until_attempts(1)
         await first.crash()
         await receiver.until(1)

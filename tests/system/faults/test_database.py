@@ -11,10 +11,8 @@ import pytest
 
 from dispatcher.core.errors import StaleWriter
 from dispatcher.log.store import LogStore
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
 from tests.support.signing import caller, signed_channel
 from tests.support.stream import place_request
@@ -65,9 +63,7 @@ async def test_cut_database_connections_lose_no_job(server: ServerTask, operator
         listed: set[str] = set()
         token = ""
         while True:
-            page = await stub.ListJobs(
-                job_service_pb.ListJobsRequest(client_id="ann", page_size=500, page_token=token), timeout=30
-            )
+            page = await stub.ListJobs(pb.ListJobsRequest(client_id="ann", page_size=500, page_token=token), timeout=30)
             listed |= {job.job_id for job in page.jobs}
             token = page.next_page_token
             if not token:
@@ -77,7 +73,7 @@ async def test_cut_database_connections_lose_no_job(server: ServerTask, operator
 
 async def erased(stub: transparency_rpc.TransparencyServiceStub, person: str) -> None:
     """Repeat the request until it succeeds."""
-    request = transparency_pb.EraseMyDataRequest(request_id="erase", person_id=person)
+    request = pb.EraseMyDataRequest(request_id="erase", person_id=person)
     while True:
         try:
             await stub.EraseMyData(request, metadata=caller("client", person), timeout=20)
@@ -96,7 +92,7 @@ async def test_an_interrupted_erasure_is_all_or_nothing_in_memory_and_in_the_log
         jobs = job_rpc.JobServiceStub(channel)
         rights = transparency_rpc.TransparencyServiceStub(channel)
         job_id = (await jobs.PlaceJob(place_request(person, (1.0, 1.0)))).job.job_id
-        await jobs.CancelJob(job_service_pb.CancelJobRequest(request_id="c", client_id=person, job_id=job_id))
+        await jobs.CancelJob(pb.CancelJobRequest(request_id="c", client_id=person, job_id=job_id))
         async with blocker.transaction():
             # When the log is rewritten, the erasure waits for this table; there its connection is cut.
             await blocker.execute("LOCK TABLE rating IN ACCESS EXCLUSIVE MODE")
@@ -112,11 +108,11 @@ async def test_an_interrupted_erasure_is_all_or_nothing_in_memory_and_in_the_log
     assert "an erasure was interrupted and will be retried" in caplog.text
 
 
-async def placed_job(stub: job_rpc.JobServiceStub, job_id: str) -> job_pb.Job:
+async def placed_job(stub: job_rpc.JobServiceStub, job_id: str) -> pb.Job:
     """Return the job; repeat the call until it succeeds."""
     while True:
         try:
-            return (await stub.GetJob(job_service_pb.GetJobRequest(job_id=job_id), timeout=10)).job
+            return (await stub.GetJob(pb.GetJobRequest(job_id=job_id), timeout=10)).job
         except grpc.aio.AioRpcError as error:
             if not is_cut(error):
                 raise

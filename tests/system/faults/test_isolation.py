@@ -24,9 +24,7 @@ from dispatcher.market.surge import multipliers
 from dispatcher.measures import Measures
 from geo.units import to_e7
 from geo.zones.zone_set import ZoneSet
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from matching.solve import round as solving
 from services.runtime.failures import Loop
 from services.worker.attention.items import find_rare_items
@@ -36,9 +34,9 @@ from tests.sizes import costly
 from tests.support.broken import COURIERS, JOBS, ZONES, BrokenMarket, breaking, broken_market
 from tests.support.kit import in_queue, spec
 
-OFFERED = job_pb.JOB_STATE_OFFERED
-QUEUED = job_pb.JOB_STATE_QUEUED
-EXPIRED = job_pb.JOB_STATE_EXPIRED
+OFFERED = pb.JOB_STATE_OFFERED
+QUEUED = pb.JOB_STATE_QUEUED
+EXPIRED = pb.JOB_STATE_EXPIRED
 ALL_JOBS = {f"j{number}" for number in range(JOBS)}
 EXAMPLES = costly(suppress_health_check=list(HealthCheck))
 BAD_JOBS = st.sets(st.integers(0, JOBS - 1), max_size=2)
@@ -247,7 +245,7 @@ async def test_rows_lost_in_a_failover_are_written_again(pool) -> None:
         generation = market.host.memory.generation
         await pool.execute(query("reset_tables"), market.host.market_id)
         with suppress(MarketUnavailable):
-            await market.do(Command(PlaceJobRequest(client_id="client", spec=spec()), item_id=f"j{JOBS - 1}"))
+            await market.do(Command(pb.PlaceJobRequest(client_id="client", spec=spec()), item_id=f"j{JOBS - 1}"))
             await market.host.runtime.wait_for_projections()
         await market.is_back()
         assert await tabled(market) == ALL_JOBS
@@ -292,12 +290,8 @@ async def test_the_attention_list_names_quarantined_subjects_and_stuck_jobs(pool
 async def test_a_job_without_couriers_nearby_is_stuck_after_half_of_the_longest_wait(pool) -> None:
     async with broken_market(pool) as market:
 
-        def stuck() -> list[oversight_pb.AttentionItem]:
-            return [
-                item
-                for item in find_rare_items(market.host.overview)
-                if item.kind == oversight_pb.ATTENTION_KIND_STUCK_JOB
-            ]
+        def stuck() -> list[pb.AttentionItem]:
+            return [item for item in find_rare_items(market.host.overview) if item.kind == pb.ATTENTION_KIND_STUCK_JOB]
 
         await market.place(1)
         half_s = queries.policy(market.host.market).jobs.max_wait.seconds / 2
@@ -322,7 +316,7 @@ async def test_an_event_that_the_log_refuses_stops_neither_the_market_nor_its_lo
             market.clock.wait(2)
             # The market pauses before it loads from its log again.
             await market.is_back()
-            wanted = Command(PlaceJobRequest(client_id="client-1", spec=spec()), item_id="j1")
+            wanted = Command(pb.PlaceJobRequest(client_id="client-1", spec=spec()), item_id="j1")
             await market.do(wanted)
             assert market.jobs(QUEUED) == {"j1"}
         assert not market.host.supervision.lost.done()

@@ -7,11 +7,9 @@ import asyncio
 import grpc
 import pytest
 
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
+from gig.v1 import pb
 from load_tests.load_generator.processes.partition import wire_to
 from services.cli.stored_log import verify_stored
 from services.edge.grpc import server as grpc_server
@@ -63,8 +61,8 @@ async def test_an_offer_lost_with_a_connection_is_sent_again_on_the_next_one(pos
         wire.cut = True
         # The offer is lost on the dead connection.
         placed = (await jobs.PlaceJob(place_request("ann", HERE))).job
-        watch = jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=placed.job_id), timeout=60)
-        while (await watch.read()).job.state != job_pb.JOB_STATE_OFFERED:
+        watch = jobs.WatchJob(pb.WatchJobRequest(job_id=placed.job_id), timeout=60)
+        while (await watch.read()).job.state != pb.JOB_STATE_OFFERED:
             pass
 
         # On another connection, the offer arrives and can be accepted.
@@ -74,7 +72,7 @@ async def test_an_offer_lost_with_a_connection_is_sent_again_on_the_next_one(pos
         again.received = bo.received
         await again.hello()
         await again.accept((await again.offer()).offer_id)
-        assert (await watch.read()).job.state == job_pb.JOB_STATE_ASSIGNED
+        assert (await watch.read()).job.state == pb.JOB_STATE_ASSIGNED
         again.cut()
 
     promised = [{"kind": "placed", "client_id": "ann", "request_id": "place-1", "job_id": placed.job_id}]
@@ -91,7 +89,7 @@ async def test_repeated_late_and_reordered_messages_take_effect_once(postgres, t
         bo = CourierClient(couriers, "bo")
         await bo.hello()
 
-        online = courier_pb.ConnectRequest(number=1, go_online=go_online(HERE))
+        online = pb.ConnectRequest(number=1, go_online=go_online(HERE))
         for _ in range(3):
             await bo.call.write(online)
         await bo.until(lambda response: response.ack.number >= 1)
@@ -100,21 +98,15 @@ async def test_repeated_late_and_reordered_messages_take_effect_once(postgres, t
         (job_id,) = {answer.job.job_id for answer in answers}
         offer = await bo.offer()
 
-        accept = courier_pb.ConnectRequest(
-            number=2, answer=courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT)
-        )
-        decline = courier_pb.ConnectRequest(
-            number=2, answer=courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=courier_pb.ANSWER_DECLINE)
-        )
+        accept = pb.ConnectRequest(number=2, answer=pb.OfferAnswer(offer_id=offer.offer_id, answer=pb.ANSWER_ACCEPT))
+        decline = pb.ConnectRequest(number=2, answer=pb.OfferAnswer(offer_id=offer.offer_id, answer=pb.ANSWER_DECLINE))
         # The first message with a number counts, and later ones with other contents do not.
         for message in (accept, accept, decline):
             await bo.call.write(message)
         await bo.until(lambda response: response.ack.number >= 2)
 
         steps = [
-            courier_pb.ConnectRequest(
-                number=number, progress=courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}")
-            )
+            pb.ConnectRequest(number=number, progress=pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}"))
             for number, step in ((3, "ARRIVED"), (4, "PICKED_UP"), (5, "COMPLETED"))
         ]
         # The drop-off arrives first and is refused. The steps before it arrive late and take effect once.
@@ -133,12 +125,12 @@ async def test_repeated_late_and_reordered_messages_take_effect_once(postgres, t
 
         # Location batches out of order: older positions do not replace newer ones.
         for start_s in (100, 50, 100):
-            batch = courier_pb.LocationBatch(latitudes=[1.0, 1.001], longitudes=[1.0, 1.0], offsets_ms=[0, 1000])
+            batch = pb.LocationBatch(latitudes=[1.0, 1.001], longitudes=[1.0, 1.0], offsets_ms=[0, 1000])
             batch.start_time.FromSeconds(offer.make_time.seconds - 200 + start_s)
             await bo.done(locations=batch)
 
         # A cancellation after the end is refused, also when it is repeated.
-        cancel = job_service_pb.CancelJobRequest(request_id="late", client_id="ann", job_id=job_id)
+        cancel = pb.CancelJobRequest(request_id="late", client_id="ann", job_id=job_id)
         for _ in range(2):
             late = jobs.CancelJob(cancel)
             assert await late.code() is grpc.StatusCode.FAILED_PRECONDITION

@@ -22,9 +22,8 @@ from dispatcher.log.ownership import MarketLock
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogStore, open_pool
 from dispatcher.market import queries
-from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from load_tests.load_generator.processes.server import UNLIMITED, ServerFailed, ServerProcess, make_scratch_directory
 from services.local.postgres import EmbeddedPostgres
 from services.worker.market_host import MarketHost
@@ -86,14 +85,14 @@ async def test_take_over_ends_the_first_server_which_answers_nothing_more(folder
         # The first server tried no write: it noticed the other one by itself.
         assert await first.wait() == 1
         with pytest.raises(grpc.aio.AioRpcError) as refused:
-            await stub.GetJob(job_service_pb.GetJobRequest(job_id=job_id), timeout=10)
+            await stub.GetJob(pb.GetJobRequest(job_id=job_id), timeout=10)
         assert refused.value.code() is grpc.StatusCode.UNAVAILABLE
     log = (folder / "taken.log").read_text("utf-8")
     assert "another process has taken over market 'taken'" in log
     assert "Traceback" not in log
     async with signed_channel(second.target) as channel:
         stub = job_rpc.JobServiceStub(channel)
-        assert (await stub.GetJob(job_service_pb.GetJobRequest(job_id=job_id), timeout=10)).job.job_id == job_id
+        assert (await stub.GetJob(pb.GetJobRequest(job_id=job_id), timeout=10)).job.job_id == job_id
         assert await placed(stub, 2)
     await second.stop()
 
@@ -108,7 +107,7 @@ async def pool(postgres: EmbeddedPostgres) -> AsyncIterator[asyncpg.Pool]:
 async def accepted(host: MarketHost, job_id: str) -> None:
     """Place the job once the market accepts commands."""
     request = commands.RequestKey("client", "ann", "PlaceJob", (job_id,), 1)
-    command = Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id=job_id, request_key=request)
+    command = Command(pb.PlaceJobRequest(client_id="ann", spec=spec()), item_id=job_id, request_key=request)
     await until_accepting(host)
     await host.runtime.submit(command, lambda _market: None)
 
@@ -178,7 +177,7 @@ async def test_the_lock_is_free_once_its_holder_is_killed(folder, postgres) -> N
     await second.start()
     await first.wait()
     async with signed_channel(second.target) as channel:
-        found = await job_rpc.JobServiceStub(channel).GetJob(job_service_pb.GetJobRequest(job_id=job_id), timeout=10)
+        found = await job_rpc.JobServiceStub(channel).GetJob(pb.GetJobRequest(job_id=job_id), timeout=10)
     assert found.job.job_id == job_id
     await second.stop()
 

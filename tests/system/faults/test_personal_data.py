@@ -8,9 +8,8 @@ from collections.abc import AsyncIterator
 import grpc
 import pytest
 
-from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
 from services.runtime.logs import redact_error, redacted_traceback
 from tests.support.processes import exported_by
@@ -37,14 +36,12 @@ async def errors_of(scenario: FaultScenario) -> list[str]:
         placed = await jobs.PlaceJob(place_request("ann-of-the-hills", scenario.place))
         eve = scenario.server.wallet.client("eve")
         calls = [
-            jobs.GetJob(job_service_pb.GetJobRequest(job_id=placed.job.job_id), metadata=eve),
+            jobs.GetJob(pb.GetJobRequest(job_id=placed.job.job_id), metadata=eve),
             jobs.CancelJob(
-                job_service_pb.CancelJobRequest(request_id="c", client_id="eve", job_id=placed.job.job_id), metadata=eve
+                pb.CancelJobRequest(request_id="c", client_id="eve", job_id=placed.job.job_id), metadata=eve
             ),
-            rights.ExplainDecision(
-                transparency_pb.ExplainDecisionRequest(decision_id=placed.job.price_decision_id), metadata=eve
-            ),
-            rights.ExplainWait(transparency_pb.ExplainWaitRequest(job_id=placed.job.job_id), metadata=eve),
+            rights.ExplainDecision(pb.ExplainDecisionRequest(decision_id=placed.job.price_decision_id), metadata=eve),
+            rights.ExplainWait(pb.ExplainWaitRequest(job_id=placed.job.job_id), metadata=eve),
         ]
         for call in calls:
             assert await call.code() is not grpc.StatusCode.OK

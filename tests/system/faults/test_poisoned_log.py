@@ -15,15 +15,10 @@ import pytest
 
 from dispatcher.core.commands import Command
 from dispatcher.log.store import LogStore, open_pool
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from load_tests.load_generator.processes.server import ServerFailed, ServerProcess, make_data_directory
 from tests.support.broken import broken_market, broken_policy
 from tests.support.hosting import running_postgres
@@ -35,10 +30,10 @@ from tests.support.stream import go_online, place_request
 from tests.support.times import AT_START
 from tests.system.in_process import serving
 
-OFFERED = job_pb.JOB_STATE_OFFERED
+OFFERED = pb.JOB_STATE_OFFERED
 
 
-def poison(job: job_pb.Job) -> None:
+def poison(job: pb.Job) -> None:
     """Change the job to values that an older log may hold, and that requests can no longer contain."""
     if job.job_id == "saturated":
         job.stops[-1].before.seconds = 9_300_000_000_000
@@ -57,7 +52,7 @@ async def poisoned_log(pool: asyncpg.Pool, market_id: str) -> None:
     chosen.couriers.ClearField("silence_limit")
     async with broken_market(pool, market_id, chosen=chosen) as market:
         for job_id in ("saturated", "no-offer", "not-applied"):
-            command = Command(PlaceJobRequest(client_id="eve", spec=spec()), item_id=job_id)
+            command = Command(pb.PlaceJobRequest(client_id="eve", spec=spec()), item_id=job_id)
             events = market.host.market.decide(command, market.clock.now())
             poison(events[0].job_placed.job)
             market.host.runtime.apply_and_append(events)
@@ -80,11 +75,11 @@ async def serves(channel: grpc.aio.Channel, life: int) -> None:
     jobs = job_rpc.JobServiceStub(channel)
     at = (40.75, -73.98)
     for number in range(8 * life, 8 * life + 8):
-        request = courier_pb.GoOnlineRequest(request_id="on", courier_id=f"c{number}", online=go_online(at))
+        request = pb.GoOnlineRequest(request_id="on", courier_id=f"c{number}", online=go_online(at))
         await patiently(couriers.GoOnline, request)
 
     async def until_offered(job_id: str) -> None:
-        async for answer in jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=job_id), timeout=60):
+        async for answer in jobs.WatchJob(pb.WatchJobRequest(job_id=job_id), timeout=60):
             if answer.job.state == OFFERED:
                 return
 
@@ -95,19 +90,19 @@ async def serves(channel: grpc.aio.Channel, life: int) -> None:
     await asyncio.gather(*(offered(10 * life + number) for number in range(3)))
 
 
-async def listed(channel: grpc.aio.Channel) -> list[oversight_pb.AttentionItem]:
+async def listed(channel: grpc.aio.Channel) -> list[pb.AttentionItem]:
     """Return the attention list by pages and by kind."""
     oversight = oversight_rpc.OversightServiceStub(channel)
     found = []
     token = ""
     while True:
-        request = oversight_pb.ListAttentionRequest(page_size=1, page_token=token)
+        request = pb.ListAttentionRequest(page_size=1, page_token=token)
         page = await patiently(oversight.ListAttention, request)
         found += page.items
         token = page.next_page_token
         if not token:
             break
-    stuck = oversight_pb.ListAttentionRequest(kind=oversight_pb.ATTENTION_KIND_STUCK_JOB)
+    stuck = pb.ListAttentionRequest(kind=pb.ATTENTION_KIND_STUCK_JOB)
     assert not (await patiently(oversight.ListAttention, stuck)).items
     return found
 
@@ -122,7 +117,7 @@ async def test_a_server_serves_a_log_with_poisoned_events_also_after_a_restart(p
             await serves(channel, life)
             items = await listed(channel)
             assert {"no-offer", "not-applied"} <= {item.subject for item in items}
-            assert all(item.kind == oversight_pb.ATTENTION_KIND_QUARANTINED for item in items)
+            assert all(item.kind == pb.ATTENTION_KIND_QUARANTINED for item in items)
             assert re.search(
                 r'gig_attention_items\{kind="quarantined",market="poisoned"\} [1-9]', await exported_by(server)
             )
@@ -137,7 +132,7 @@ async def test_a_server_with_an_event_that_cannot_be_applied_ends_with_one_clear
         pool = await open_pool(database.dsn)
         store = LogStore(pool, "main")
         await store.acquire()
-        await store.append([*log, events_pb.Event(sequence=10, time=log[-1].time, job_queued={"job_id": "no"})])
+        await store.append([*log, pb.Event(sequence=10, time=log[-1].time, job_queued={"job_id": "no"})])
         await pool.close()
     output = folder / "server.log"
     server = ServerProcess(AT_START, data_dir=folder, output=output)

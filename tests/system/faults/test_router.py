@@ -20,8 +20,7 @@ from gig.client.errors import CallError
 from gig.client.operators import AsyncOperatorClient
 from gig.client.rider import AsyncRiderClient
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from load_tests.load_generator.processes.server import (
     UNLIMITED,
     ServerProcess,
@@ -39,8 +38,8 @@ from tests.system.in_process import serving
 from tests.system.programs.test_road_networks import prepare
 from tests.system.recovery.test_backup_restore import done, server_on
 
-ROUTER = job_pb.TRIP_SOURCE_ROUTER
-TABLE = job_pb.TRIP_SOURCE_TABLE
+ROUTER = pb.TRIP_SOURCE_ROUTER
+TABLE = pb.TRIP_SOURCE_TABLE
 CITY = StreetMap()
 # 2 blocks apart by the footbridge, and 10 by car.
 WEST = CITY.place(0, 1.5)
@@ -81,7 +80,7 @@ async def test_vehicles_are_priced_offered_and_drawn_on_their_own_routes(postgre
         with pytest.raises(CallError, match=r"dropoff\.position.* from any street"):
             await ann.quote(spec(WEST, MILAN))
 
-        cycled = {"kind": types_pb.JOB_KIND_DELIVERY, "vehicle_types": [types_pb.VEHICLE_TYPE_BICYCLE]}
+        cycled = {"kind": pb.JOB_KIND_DELIVERY, "vehicle_types": [pb.VEHICLE_TYPE_BICYCLE]}
         job = await ann.place(spec(WEST, EAST, **cycled))
         assert (job.trip_source, job.trip_distance_metres) == (ROUTER, pytest.approx(2 * BLOCK_M, abs=20))
         async with (
@@ -118,9 +117,9 @@ async def test_a_quote_equals_the_route_of_the_operators_own_osrm(postgres, tmp_
 
 
 @asynccontextmanager
-async def orders(server: ServerProcess) -> AsyncIterator[list[job_pb.Job]]:
+async def orders(server: ServerProcess) -> AsyncIterator[list[pb.Job]]:
     """Let several clients order new trips during the block, and yield their jobs so far. No order may fail."""
-    placed: list[job_pb.Job] = []
+    placed: list[pb.Job] = []
     numbers = count()
     stop = asyncio.Event()
 
@@ -150,7 +149,7 @@ async def test_no_job_is_lost_while_osrm_is_killed_or_frozen_and_the_log_needs_n
             AsyncOperatorClient(server.target, "olu", WALLET.token("operator", "olu")) as olu,
         ):
 
-            async def priced_by(source: job_pb.TripSource.ValueType) -> None:
+            async def priced_by(source: pb.TripSource.ValueType) -> None:
                 since = len(placed)
                 await until(lambda: asyncio.sleep(0, any(job.trip_source == source for job in placed[since:])))
 

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 import pytest
 from nats.aio.client import Client
 
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.local.nats import LocalNats
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import nats_connection
@@ -28,6 +28,6 @@ async def operator(nats: LocalNats) -> AsyncIterator[Client]:
 
 
 @pytest.fixture(scope="session")
-def busy_log() -> list[events_pb.Event]:
+def busy_log() -> list[pb.Event]:
     """Return the log of a market with several hundred events."""
     return busy_events()

@@ -13,7 +13,7 @@ from nats.aio.msg import Msg
 from prometheus_client import CollectorRegistry
 
 from dispatcher.log.store import LogStore
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.feed import streams
 from services.feed.checkpoints import Checkpoints
 from services.feed.feed import Feed, Target
@@ -29,7 +29,7 @@ def new_market() -> str:
     return f"feed.{next(_numbers)}"
 
 
-async def stored(pool: asyncpg.Pool, market_id: str, events: Sequence[events_pb.Event]) -> LogStore:
+async def stored(pool: asyncpg.Pool, market_id: str, events: Sequence[pb.Event]) -> LogStore:
     """Write a new market's log."""
     store = LogStore(pool, market_id)
     await store.acquire()

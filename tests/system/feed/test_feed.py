@@ -12,12 +12,12 @@ from prometheus_client import CollectorRegistry
 from dispatcher.core.redaction import iter_person_ids
 from dispatcher.languages.reasons import copy_with_sentences
 from dispatcher.log.store import LogStore
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.feed import streams
 from services.feed.messages import Format, parse_event, parse_sequence
 from tests.system.feed.feeding import feeding, new_market, published, stored
 
-Log = list[events_pb.Event]
+Log = list[pb.Event]
 
 
 def sequences(messages: list) -> list[int]:
@@ -111,7 +111,7 @@ async def test_the_policy_sets_how_exact_positions_are(pool: asyncpg.Pool, clien
     exact = placed.job_placed.job.stops[0].place.position
     policy = next(event for event in busy_log if event.HasField("policy_set"))
     log = [*busy_log[:3], policy, placed, policy, placed]
-    log = [events_pb.Event.FromString(event.SerializeToString()) for event in log]
+    log = [pb.Event.FromString(event.SerializeToString()) for event in log]
     for sequence, event in enumerate(log, 1):
         event.sequence = sequence
     log[5].policy_set.policy.privacy.feed_decimals = 7
@@ -127,7 +127,7 @@ async def test_an_event_that_is_too_large_arrives_without_its_content(
     pool: asyncpg.Pool, client: Client, busy_log: Log
 ) -> None:
     market = new_market()
-    log = [events_pb.Event.FromString(event.SerializeToString()) for event in busy_log[:5]]
+    log = [pb.Event.FromString(event.SerializeToString()) for event in busy_log[:5]]
     log[4].zones_set.geojson = "x" * client.max_payload
     await stored(pool, market, log)
     async with feeding(pool, client, market):

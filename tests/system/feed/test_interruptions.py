@@ -11,7 +11,7 @@ import pytest
 from nats.aio.client import Client
 
 from dispatcher.log.store import LogStore
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.feed.checkpoints import Checkpoint, Checkpoints, find_resume_point
 from services.feed.messages import parse_sequence, read_events
 from services.feed.processes import run_until_stopped
@@ -21,7 +21,7 @@ from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import nats_connection
 from tests.system.feed.feeding import feeding, new_market, published, stored
 
-Log = list[events_pb.Event]
+Log = list[pb.Event]
 
 
 @pytest.fixture
@@ -73,7 +73,7 @@ async def test_after_a_restore_the_new_events_follow(pool: asyncpg.Pool, own_cli
         await restored.end_restore()
         await restored.acquire()
 
-        later = [events_pb.Event.FromString(event.SerializeToString()) for event in busy_log[40:60]]
+        later = [pb.Event.FromString(event.SerializeToString()) for event in busy_log[40:60]]
         for event in later:
             event.time.seconds += 3600
         await restored.append(later)

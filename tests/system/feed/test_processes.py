@@ -10,7 +10,7 @@ import asyncpg
 from nats.aio.client import Client
 
 from dispatcher.log.store import open_pool
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.feed.messages import parse_sequence
 from services.local.nats import LocalNats
 from services.local.postgres import EmbeddedPostgres
@@ -18,7 +18,7 @@ from tests.system.feed.feeding import new_market, published, stored
 from tests.system.feed.gig_process import GIG, gig
 from tests.system.in_process import new_database
 
-Log = list[events_pb.Event]
+Log = list[pb.Event]
 
 
 async def test_after_the_crash_of_the_feed_no_event_is_missing(

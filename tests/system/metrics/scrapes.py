@@ -12,13 +12,13 @@ from prometheus_client.samples import Sample
 
 from dispatcher.core.times import timestamp_us
 from dispatcher.measures import Measures, Reading
-from gig.v1.events_pb2 import Event
+from gig.v1 import pb
 from services.metrics.exporter import MeasureCollector
 
 MARKET = "main"
 
 
-def record_pages(log: Sequence[Event], step_us: int) -> list[str]:
+def record_pages(log: Sequence[pb.Event], step_us: int) -> list[str]:
     """Return the pages of metrics when the market opens, and then at equal steps that end with the last event."""
     start_us = timestamp_us(log[0].time)
     measures = Measures()

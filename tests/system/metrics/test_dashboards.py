@@ -25,7 +25,7 @@ from dispatcher.measures.records.couriers import STATES
 from dispatcher.measures.report import compute_reading
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from gig.v1.events_pb2 import Event
+from gig.v1 import pb
 from load_tests.load_generator.processes.server import ServerProcess
 from load_tests.simulation.busy_market import BusyMarket
 from services.local.ports import free_port
@@ -150,7 +150,7 @@ def evaluate(scrapes: Sequence[Scrape], exprs: Iterable[str], folder: Path) -> d
 class Watched:
     """A market's log, its last page of measures, and the values of each query."""
 
-    log: list[Event]
+    log: list[pb.Event]
     page: str
     values: dict[str, list[float]]
 

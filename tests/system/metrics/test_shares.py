@@ -9,7 +9,7 @@ from math import isnan
 import pytest
 
 from dispatcher.core.times import SECOND
-from gig.v1.events_pb2 import Event
+from gig.v1 import pb
 from load_tests.simulation.busy_market import BusyMarket
 from services.metrics.boards import BOARDS
 from services.metrics.boards.parts import PanelKind, Unit
@@ -45,7 +45,7 @@ NO_DATA |= {"Server and database availability: server", "Server and database ava
 NO_DATA |= {"Event loop utilisation: utilisation", "Event loop utilisation: backpressure"}
 
 
-def evaluate_shares(log: Sequence[Event], folders: pytest.TempPathFactory) -> dict[str, list[float]]:
+def evaluate_shares(log: Sequence[pb.Event], folders: pytest.TempPathFactory) -> dict[str, list[float]]:
     """Return the values of each query over every window of one, two and ten scrape intervals."""
     pages = record_pages(log, STEP_S * SECOND)
     times = {"start": str(START_S), "end": str(START_S + (len(pages) - 1) * STEP_S), "step": str(STEP_S)}

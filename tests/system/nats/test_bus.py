@@ -14,10 +14,7 @@ import pytest
 
 from dispatcher.core.errors import NotFound, NotServed
 from dispatcher.core.roles import Role
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1.bus_pb2 import SessionRequest
-from gig.v1.tracking_pb2 import TrackingRequest
+from gig.v1 import pb
 from services.calls import errors
 from services.calls.bus import Bus, MarketEntry, MemoryBus
 from services.calls.call import Call
@@ -55,12 +52,12 @@ async def ends(request: pytest.FixtureRequest) -> AsyncIterator[Ends]:
 
 
 def watch(job_id: str) -> Call[Any]:
-    request = job_service_pb.WatchJobRequest(job_id=job_id)
+    request = pb.WatchJobRequest(job_id=job_id)
     return Call("JobService/WatchJob", ANNA, request)
 
 
 def get(job_id: str) -> Call[Any]:
-    request = job_service_pb.GetJobRequest(job_id=job_id)
+    request = pb.GetJobRequest(job_id=job_id)
     return Call(
         "JobService/GetJob",
         ANNA,
@@ -155,16 +152,16 @@ async def test_a_worker_does_not_run_ahead_of_a_slow_reader(ends: Ends, market: 
 
 async def test_a_couriers_stream_passes_messages_both_ways(ends: Ends, market: str, echo: Echo) -> None:
     app = App()
-    hello = courier_pb.Hello(courier_id="bo")
+    hello = pb.Hello(courier_id="bo")
     connection = ends.edge.connect(market, Call("CourierService/Connect", BO, hello), app)
     await connection.welcome()
     for number in (1, 2):
-        message = courier_pb.ConnectRequest(number=number, go_offline=courier_pb.GoOffline())
+        message = pb.ConnectRequest(number=number, go_offline=pb.GoOffline())
         await connection.handle(message)
     connection.refuse(3, errors.invalid_argument([("number", "wrong")]))
     connection.finish()
     received = [await app.received.get() for _ in range(5)]
-    kinds = [one.WhichOneof("message") if isinstance(one, courier_pb.ConnectResponse) else one for one in received]
+    kinds = [one.WhichOneof("message") if isinstance(one, pb.ConnectResponse) else one for one in received]
     assert kinds == ["welcome", "ack", "ack", "refusal", None]
     assert echo.connections[0].call.caller == BO
     connection.close()
@@ -173,7 +170,7 @@ async def test_a_couriers_stream_passes_messages_both_ways(ends: Ends, market: s
 
 async def test_an_edge_asks_about_sessions_and_links_as_it_passes_on_calls(ends: Ends, market: str, echo: Echo) -> None:
     assert ends.edge.accepting(market)
-    asked = {SESSION: SessionRequest(check_caller=True), TRACK: TrackingRequest(secret="secret")}
+    asked = {SESSION: pb.SessionRequest(check_caller=True), TRACK: pb.TrackingRequest(secret="secret")}
     for method, request in asked.items():
         await ends.edge.request(market, Call(method, ANNA, request))
     assert {call.method: call.request for call in echo.calls} == asked

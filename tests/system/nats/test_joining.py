@@ -12,8 +12,7 @@ from nats.aio.msg import Msg
 
 from dispatcher.core.errors import NotServed
 from dispatcher.core.roles import Role
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1.bus_pb2 import Presence
+from gig.v1 import pb
 from services.calls.bus import MarketEntry
 from services.calls.call import Call
 from services.calls.caller import Caller
@@ -54,7 +53,7 @@ async def test_an_edge_repeats_its_calls_after_another_process_has_used_its_name
         known = asyncio.create_task(edge.wait_for_worker(market_id, 30.0))
         await worker.serve(MarketEntry(market_id, "of-named-twice", 1), Silent())
         await known
-        request = job_service_pb.WatchJobRequest(job_id="7")
+        request = pb.WatchJobRequest(job_id="7")
         call = Call("JobService/WatchJob", Caller(Role.CLIENT, "anna"), request)
         stream = edge.stream(market_id, call)
         assert await anext(stream) == b"7"
@@ -70,9 +69,9 @@ async def test_late_frames_of_an_edge_reach_no_caller_of_its_successor_and_their
     market_id = uuid4().hex
     echo = Echo()
     calls: asyncio.Queue[Msg] = asyncio.Queue()
-    watch = Call("JobService/WatchJob", Caller(Role.CLIENT, "anna"), job_service_pb.WatchJobRequest(job_id="100000"))
+    watch = Call("JobService/WatchJob", Caller(Role.CLIENT, "anna"), pb.WatchJobRequest(job_id="100000"))
     eve = Caller(Role.CLIENT, "eve", markets=frozenset({market_id}))
-    get = Call("JobService/GetJob", eve, job_service_pb.GetJobRequest(job_id="7"), market=market_id)
+    get = Call("JobService/GetJob", eve, pb.GetJobRequest(job_id="7"), market=market_id)
 
     async with join_cluster(settings["worker"], "of-restarted", "worker") as worker:
         held = await worker.subscribe(subjects.calls(market_id), calls.put)
@@ -100,7 +99,7 @@ async def test_an_edge_hears_of_a_full_garbage_collection_before_it_begins_and_a
 
         async def wait_until_collecting(is_collecting: bool) -> None:
             async for message in heartbeats.messages:
-                if Presence.FromString(message.data).is_collecting == is_collecting:
+                if pb.Presence.FromString(message.data).is_collecting == is_collecting:
                     return
 
         await wait_until_collecting(False)

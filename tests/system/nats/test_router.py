@@ -13,8 +13,7 @@ from nats.aio.msg import Msg
 
 from dispatcher.core.errors import NotFound, NotServed
 from dispatcher.core.roles import Role
-from gig.v1 import bus_pb2 as bus_pb
-from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import pb
 from services.calls.bus import MarketEntry
 from services.calls.call import Call
 from services.calls.caller import ALL_MARKETS, Caller
@@ -28,7 +27,7 @@ from tests.support.echo import Echo
 
 LONG_S = 60.0
 ANNA = Caller(Role.CLIENT, "anna", markets=frozenset({ALL_MARKETS}))
-REQUEST = job_service_pb.GetJobRequest(job_id="7")
+REQUEST = pb.GetJobRequest(job_id="7")
 
 
 def get(market_id: str, seconds_left: float | None = None) -> Call[Any]:
@@ -79,7 +78,7 @@ async def test_an_edge_holds_calls_for_a_market_that_a_worker_loads(
     other = uuid4().hex
     with pytest.raises(NotFound):
         await router.respond(get(loading))
-    worker.heartbeat.set_market(loading, bus_pb.MARKET_STATE_LOADING)
+    worker.heartbeat.set_market(loading, pb.MARKET_STATE_LOADING)
     announced = asyncio.create_task(edge.wait_for_worker(other, LONG_S))
     await serve(worker, other)
     await announced  # the same heartbeat names both markets

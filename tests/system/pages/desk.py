@@ -13,10 +13,9 @@ from playwright.async_api import Locator, Page, expect
 
 from gig.client import AsyncOperatorClient
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
-from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
+from gig.v1 import pb
 from load_tests.load_generator.processes.server import UNLIMITED, ServerProcess, make_data_directory
 from services.local.ports import free_port
 from tests.support.browser import check_accessible
@@ -72,7 +71,7 @@ class Desk:
         await courier.online(at)
         return courier
 
-    async def job(self, client_id: str, at: tuple[float, float], **more: object) -> job_pb.Job:
+    async def job(self, client_id: str, at: tuple[float, float], **more: object) -> pb.Job:
         """Place a job."""
         stub = job_rpc.JobServiceStub(self.channel)
         answer = await stub.PlaceJob(
@@ -82,7 +81,7 @@ class Desk:
 
     async def review(self, subject_id: str) -> str:
         """Open a review about a person, and return its id."""
-        request = oversight_pb.OpenReviewRequest(
+        request = pb.OpenReviewRequest(
             request_id=f"open-{subject_id}",
             operator_id="olu",
             subject_id=subject_id,
@@ -166,7 +165,7 @@ async def confirm(form: Locator, reason: str = "the client called") -> None:
     await expect(form.page.get_by_role("dialog")).to_be_hidden()
 
 
-def job_row(page: Page, job: job_pb.Job, group: str = "") -> Locator:
+def job_row(page: Page, job: pb.Job, group: str = "") -> Locator:
     """Return the row of a job in the list. ``group``: where it must be, such as en_route."""
     return page.locator(f"#groups [data-group{group and f'={group}'}] [data-job='{job.job_id}']")
 

@@ -8,7 +8,7 @@ import pytest
 from playwright.async_api import Browser, Page, expect
 
 from gig.client import delivery, place
-from gig.v1.job_service_pb2 import ChangeJobRequest, PlaceJobRequest, QuoteChangeRequest
+from gig.v1 import pb
 from tests.support.browser import check_accessible
 from tests.system.pages.desk import Desk, running_desk
 from tests.system.pages.phone import phone_with
@@ -44,7 +44,7 @@ async def test_a_proposed_job_is_assigned_handed_back_and_confirmed(desk: Desk, 
     async with phone_with(browser, link, SHOP) as phone:
         await phone.go_online("Bicycle")
         spec = delivery(place(*SHOP, "Bookshop"), place(48.21, 16.38, "1 Ring Road"))
-        job = (await desk.olu.call(PlaceJobRequest(client_id="books", spec=spec))).job
+        job = (await desk.olu.call(pb.PlaceJobRequest(client_id="books", spec=spec))).job
         needs = screen.locator("[data-group=attention]")
         await expect(needs).to_contain_text("Proposed: Bo Lind")
         await needs.get_by_role("link", name="Ring Road").click()
@@ -69,7 +69,7 @@ async def test_a_proposed_job_is_assigned_handed_back_and_confirmed(desk: Desk, 
         spec.dropoff.CopyFrom(place(48.22, 16.38, "9 Park Lane"))
         spec.collect_minor_units = 1250
         about = {"client_id": "books", "job_id": job.job_id}
-        change = (await desk.olu.call(QuoteChangeRequest(**about, spec=spec))).change
-        await desk.olu.call(ChangeJobRequest(**about, change_id=change.change_id, accept_late=True))
+        change = (await desk.olu.call(pb.QuoteChangeRequest(**about, spec=spec))).change
+        await desk.olu.call(pb.ChangeJobRequest(**about, change_id=change.change_id, accept_late=True))
         await expect(phone.alerts).to_contain_text("Drop-off: 1 Ring Road → 9 Park Lane")
         await expect(phone.alerts).to_contain_text("Cash to collect: – → $12.50")

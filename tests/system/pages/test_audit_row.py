@@ -7,7 +7,7 @@ import pytest
 from playwright.async_api import Browser, expect
 
 from dispatcher.log.sql import query
-from gig.v1.transparency_service_pb2 import AuditSummary
+from gig.v1 import pb
 from services.local.postgres import EmbeddedPostgres
 from services.worker.host import stored_audit
 from tests.support.browser import check_accessible
@@ -25,7 +25,7 @@ FINDINGS = (
 
 
 async def store_findings(dsn: str, age_s: int) -> None:
-    summary = AuditSummary(findings=FINDINGS)
+    summary = pb.AuditSummary(findings=FINDINGS)
     summary.create_time.GetCurrentTime()
     summary.create_time.seconds -= age_s
 

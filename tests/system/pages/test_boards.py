@@ -13,10 +13,9 @@ import pytest
 from playwright.async_api import Browser, expect
 
 from dispatcher.core.roles import Role
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
-from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
+from gig.v1 import pb
 from load_tests.load_generator.processes.server import ServerProcess, running_server
 from services.metrics.boards import BOARDS
 from services.metrics.boards.server import CLUSTER
@@ -75,13 +74,13 @@ async def test_a_request_chooses_only_among_what_is_declared(server: ServerProce
 
 async def go_online_and_change_policy(server: ServerProcess) -> None:
     async with signed_channel(server.target, server.wallet) as channel:
-        online = courier_pb.GoOnlineRequest(request_id="1", courier_id="bo", online=go_online((48.85, 2.35)))
+        online = pb.GoOnlineRequest(request_id="1", courier_id="bo", online=go_online((48.85, 2.35)))
         await courier_rpc.CourierServiceStub(channel).GoOnline(online, metadata=IN_PARIS)
 
         oversight = oversight_rpc.OversightServiceStub(channel)
-        policy = (await oversight.GetPolicy(oversight_pb.GetPolicyRequest(), metadata=IN_PARIS)).policy
+        policy = (await oversight.GetPolicy(pb.GetPolicyRequest(), metadata=IN_PARIS)).policy
         policy.description = "Pay <b>cut"
-        change = oversight_pb.SetPolicyRequest(request_id="2", operator_id="olu", policy=policy)
+        change = pb.SetPolicyRequest(request_id="2", operator_id="olu", policy=policy)
         await oversight.SetPolicy(change, metadata=IN_PARIS)
 
 

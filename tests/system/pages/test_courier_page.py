@@ -20,10 +20,7 @@ from PIL import Image
 from playwright.async_api import Browser, Page, Request, Route, expect
 
 from gig.client import AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient, Job, JobSpec, delivery, place, ride
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.access_service_pb2 import SignOutRequest
-from gig.v1.rating_service_pb2 import ListRatingsRequest
+from gig.v1 import pb
 from load_tests.cities.city import CityPoint, GeneratedCity
 from load_tests.load_generator.demo.visitor import VisitorCar, add_car_to_link
 from load_tests.load_generator.people.clock import MarketClock
@@ -123,7 +120,7 @@ class Shift:
     async def assigned(self, **more: Any) -> Job:
         """Place a delivery, and let the operator assign it."""
         job = await self.order(**more)
-        kind = transparency_pb.INTERVENTION_KIND_ASSIGN_JOB
+        kind = pb.INTERVENTION_KIND_ASSIGN_JOB
         agreed = {"courier_id": self.courier_id, "mode": "ASSIGNMENT_MODE_AGREED", "evidence": "a call"}
         await self.operator.intervene(kind, "the client asked", job_ids=[job.job_id], assignment=agreed)
         return job
@@ -147,7 +144,7 @@ async def shift(phones_server: ServerProcess, browser: Browser) -> AsyncIterator
         phone_with(browser, (await operator.invite(courier_id, ["courier"])).link, (latitude, 1)) as phone,
     ):
         yield Shift(phone, courier_id, latitude, shop, operator)
-        await operator.intervene(transparency_pb.INTERVENTION_KIND_END_SHIFT, "the test ends", courier_ids=[courier_id])
+        await operator.intervene(pb.INTERVENTION_KIND_END_SHIFT, "the test ends", courier_ids=[courier_id])
 
 
 def dollars(minor_units: int) -> str:
@@ -181,7 +178,7 @@ async def test_a_driver_sees_a_ride_in_words_and_adds_a_toll_and_a_rating_withou
     await page.context.route("**/ReverseGeocode", name_position)
     await phone.go_online("Car")
     spec = ride(place(shift.latitude + 0.00321, 1, "7 High Street"), place(shift.latitude + 0.00821, 1, "Clinic"))
-    content = job_pb.JobContent(pickup=job_pb.StopDetails(contact_name="Mia Roca"))
+    content = pb.JobContent(pickup=pb.StopDetails(contact_name="Mia Roca"))
     spec.MergeFrom(JobSpec(load={"persons": 3}, pays_cash=True, content=content))
     job = await shift.shop.place(spec)
     for text in ("New ride", "High Street, Ashby", ": Ashby", "3 people"):
@@ -216,7 +213,7 @@ async def test_a_driver_sees_a_ride_in_words_and_adds_a_toll_and_a_rating_withou
     assert [(toll.minor_units, toll.after_end) for toll in done.expenses] == [(250, False), (100, True)]
     assert done.stops[-1].cash_taken.minor_units == fare + 250
     await shift.shop.rate(job, 5)
-    received = await shift.shop.call(ListRatingsRequest(person_id=job.client_id))
+    received = await shift.shop.call(pb.ListRatingsRequest(person_id=job.client_id))
     assert [rating.stars for rating in received.ratings] == [4]
     await expect(phone.alerts).not_to_contain_text("was rejected")
 
@@ -242,8 +239,8 @@ async def test_a_courier_delivers_a_job_from_the_invitation_to_the_earnings(shif
     await check_accessible(page)
 
     await phone.go_online()
-    door = job_pb.StopDetails(contact_name="Reception", phone="+376 (0) 800 100", instructions="Third floor")
-    content = job_pb.JobContent(dropoff=door, items=[job_pb.Item(title="Bread", quantity=2)])
+    door = pb.StopDetails(contact_name="Reception", phone="+376 (0) 800 100", instructions="Third floor")
+    content = pb.JobContent(dropoff=door, items=[pb.Item(title="Bread", quantity=2)])
     job = await shift.order(content=content, collect_minor_units=1250)
     for text in (dollars(job.pay.total.minor_units), "Bakery", "collect $12.50", "You were"):
         await expect(phone.question).to_contain_text(text)
@@ -266,7 +263,7 @@ async def test_a_courier_delivers_a_job_from_the_invitation_to_the_earnings(shif
 
     await phone.do_next_stop()
     done = await shift.result(job)
-    assert (done.state, done.money.held_minor_units) == (job_pb.JOB_STATE_COMPLETED, 0)
+    assert (done.state, done.money.held_minor_units) == (pb.JOB_STATE_COMPLETED, 0)
     for place_on_page in ("#earnings", "#earned"):
         await expect(page.locator(place_on_page)).to_contain_text(dollars(done.money.pay_minor_units))
 
@@ -309,7 +306,7 @@ async def test_many_notices_leave_the_next_stop_on_a_small_screen(shift: Shift) 
     for number in range(8):
         text = f"Bridge {number} is closed until the evening, so take the path along the river."
         await shift.operator.intervene(
-            transparency_pb.INTERVENTION_KIND_SEND_NOTICE, "road works", notice=text, courier_ids=[shift.courier_id]
+            pb.INTERVENTION_KIND_SEND_NOTICE, "road works", notice=text, courier_ids=[shift.courier_id]
         )
     await expect(phone.alerts.get_by_text("Bridge 7")).to_be_in_viewport()
     address = await phone.stop.get_by_role("heading").bounding_box()
@@ -344,7 +341,7 @@ async def test_work_without_a_network_survives_a_reload_and_keeps_its_times(shif
     await phone.do_next_stop()
     await phone.page.reload()
     await expect(phone.unsent).to_contain_text("No connection. 5 reports are waiting")
-    assert (await shift.operator.job(job)).state == job_pb.JOB_STATE_ASSIGNED
+    assert (await shift.operator.job(job)).state == pb.JOB_STATE_ASSIGNED
 
     connected = (await shift.operator.market()).time.ToDatetime(UTC)
     connected_on_phone = await phone.now()
@@ -352,7 +349,7 @@ async def test_work_without_a_network_survives_a_reload_and_keeps_its_times(shif
     phone.page.on("requestfinished", lambda request: requests.append(request))
     await phone.regain_network()
     done = await shift.result(job)
-    assert (done.state, done.money.held_minor_units) == (job_pb.JOB_STATE_COMPLETED, 0)
+    assert (done.state, done.money.held_minor_units) == (pb.JOB_STATE_COMPLETED, 0)
     assert done.stops[0].end_time.ToDatetime(UTC) < connected
 
     reports = [json.loads(one.post_data or "") for one in requests if one.url.endswith(("Progress", "AddProof"))]
@@ -380,7 +377,7 @@ async def test_reports_and_work_that_an_earlier_page_left_on_the_phone_survive_a
     await phone.alerts.get_by_label("Code", exact=True).fill(job.stops[0].code)
     await phone.alerts.get_by_role("button", name="Send again").tap()
     done = await shift.result(job)
-    assert done.outcome == job_pb.JOB_OUTCOME_DELIVERED
+    assert done.outcome == pb.JOB_OUTCOME_DELIVERED
     assert all(stop.HasField("arrive_time") for stop in done.stops)
     await expect(phone.alerts).not_to_contain_text("was rejected")
 
@@ -400,7 +397,7 @@ async def test_a_report_whose_response_is_lost_counts_once(shift: Shift) -> None
     await phone.find_nobody()
     await expect(phone.stop).to_contain_text("Return")
     await phone.do_next_stop()
-    assert (await shift.result(job)).outcome == job_pb.JOB_OUTCOME_RETURNED
+    assert (await shift.result(job)).outcome == pb.JOB_OUTCOME_RETURNED
     await expect(phone.alerts).not_to_contain_text("was rejected")
 
 
@@ -435,7 +432,7 @@ async def test_a_photo_that_a_proxy_refuses_stays_and_holds_up_no_other_job(
     await phone.do_next_stop()
     await phone.do_next_stop()
     await expect(phone.unsent).to_have_text("2 reports are waiting to be sent.")
-    assert (await shift.operator.job(other)).state == job_pb.JOB_STATE_COMPLETED
+    assert (await shift.operator.job(other)).state == pb.JOB_STATE_COMPLETED
     await check_accessible(page)
     if remedy:
         await phone.alerts.get_by_role("button", name=remedy).tap()
@@ -448,7 +445,7 @@ async def test_a_photo_that_a_proxy_refuses_stays_and_holds_up_no_other_job(
         await page.get_by_role("dialog").get_by_role("button", name=remedy).tap()
     await expect(page.locator("#main")).to_be_visible()
     done = await shift.result(job)
-    assert (done.state, len(done.proofs), done.money.held_minor_units) == (job_pb.JOB_STATE_COMPLETED, 1, 0)
+    assert (done.state, len(done.proofs), done.money.held_minor_units) == (pb.JOB_STATE_COMPLETED, 1, 0)
     await expect(phone.alerts).not_to_contain_text(cause)
 
 
@@ -469,9 +466,9 @@ async def test_a_wrong_code_holds_the_later_reports_until_it_is_corrected(shift:
     form = phone.page.get_by_role("form", name="Wrong code")
     await form.get_by_label("Code").fill(job.stops[0].code)
     await check_accessible(phone.page)
-    assert (await shift.operator.job(job)).state == job_pb.JOB_STATE_AT_PICKUP
+    assert (await shift.operator.job(job)).state == pb.JOB_STATE_AT_PICKUP
     await form.get_by_role("button", name="Send again").tap()
-    assert (await shift.result(job)).state == job_pb.JOB_STATE_COMPLETED
+    assert (await shift.result(job)).state == pb.JOB_STATE_COMPLETED
     signature = Image.open(io.BytesIO((await shift.shop.proof(job)).content))
     assert signature.convert("L").getextrema() == (0, 255)
 
@@ -481,7 +478,7 @@ async def test_a_courier_learns_of_a_job_that_was_taken_away_and_that_the_report
     job = await shift.accepted()
     await phone.lose_network()
     await phone.arrive()
-    kind = transparency_pb.INTERVENTION_KIND_CANCEL_JOB
+    kind = pb.INTERVENTION_KIND_CANCEL_JOB
     await shift.operator.intervene(kind, "the shop is closed", job_ids=[job.job_id], fault="FAULT_NOBODY")
     await phone.regain_network()
     await expect(phone.alerts).to_contain_text(f"An operator cancelled job #{job.number}.")
@@ -512,7 +509,7 @@ async def test_the_desk_accepts_a_late_delivery_with_another_amount_by_one_click
     await phone.do_next_stop()
     await phone.all_sent()
     await phone.lose_network()
-    await shift.operator.intervene(transparency_pb.INTERVENTION_KIND_CANCEL_JOB, "no contact", job_ids=[job.job_id])
+    await shift.operator.intervene(pb.INTERVENTION_KIND_CANCEL_JOB, "no contact", job_ids=[job.job_id])
     await phone.arrive()
     await phone.button("Delivered").tap()
     dialog = phone.page.get_by_role("dialog")
@@ -532,7 +529,7 @@ async def test_the_desk_accepts_a_late_delivery_with_another_amount_by_one_click
     await accept.click()
     await expect(page.locator("#stops")).to_contain_text("collected $30.50 instead of $35.00 · one cake was missing")
     await expect(accept).to_be_hidden()
-    assert (await shift.result(job)).state == job_pb.JOB_STATE_COMPLETED
+    assert (await shift.result(job)).state == pb.JOB_STATE_COMPLETED
 
 
 async def test_a_courier_answers_a_change_and_a_reservation(shift: Shift) -> None:
@@ -551,10 +548,10 @@ async def test_a_courier_answers_a_change_and_a_reservation(shift: Shift) -> Non
 
     later = await shift.order(pickup_after=START + timedelta(hours=40))
     await phone.tap(phone.question.get_by_role("button", name="Accept"))
-    assert (await shift.result(later)).reservation.state == job_pb.RESERVATION_STATE_AGREED
+    assert (await shift.result(later)).reservation.state == pb.RESERVATION_STATE_AGREED
     soon = await shift.assigned(pickup_after=START + timedelta(hours=20))
     await phone.tap(phone.question.get_by_role("button", name="Confirm"))
-    assert (await shift.result(soon)).reservation.state == job_pb.RESERVATION_STATE_CONFIRMED
+    assert (await shift.result(soon)).reservation.state == pb.RESERVATION_STATE_CONFIRMED
 
 
 async def test_an_offer_never_takes_the_place_of_the_buttons_of_a_stop(shift: Shift) -> None:
@@ -571,8 +568,8 @@ async def test_an_offer_never_takes_the_place_of_the_buttons_of_a_stop(shift: Sh
     await phone.do_next_stop()
     await expect(phone.button("Accept")).to_have_count(0)
     await phone.do_next_stop()
-    assert (await shift.result(job)).state == job_pb.JOB_STATE_COMPLETED
-    assert (await shift.result(offered)).state == job_pb.JOB_STATE_OFFERED
+    assert (await shift.result(job)).state == pb.JOB_STATE_COMPLETED
+    assert (await shift.result(offered)).state == pb.JOB_STATE_OFFERED
     await phone.accept()
     await expect(phone.stop).to_contain_text(f"Job #{offered.number}")
 
@@ -596,7 +593,7 @@ async def test_pickups_at_one_place_are_one_visit_also_without_a_network(shift: 
     await phone.regain_network()
     results = [await shift.result(job) for job in jobs]
     assert [job.stops[0].HasField("end_time") for job in results] == [True, True, False, True]
-    assert results[2].state == job_pb.JOB_STATE_AT_PICKUP
+    assert results[2].state == pb.JOB_STATE_AT_PICKUP
     await expect(phone.stop).to_contain_text(f"Job #{jobs[2].number}")
 
 
@@ -699,7 +696,7 @@ async def test_the_page_is_installable_and_says_what_keeps_it_from_working(shift
     await second.goto(page.url)
     await expect(page.get_by_text("The app is now open on another phone or in another window.")).to_be_visible()
     await page.close()
-    await shift.operator.call(SignOutRequest(person_id=shift.courier_id, all_devices=True))
+    await shift.operator.call(pb.SignOutRequest(person_id=shift.courier_id, all_devices=True))
     await expect(second.get_by_role("dialog")).to_contain_text("You were signed out on this device")
     await expect(second.locator("#main")).to_be_hidden()
 
@@ -741,10 +738,10 @@ async def test_the_demos_visitor_does_a_job_in_a_simulated_car_and_goes_offline_
             await car.step(clock, 600)
             await car.step(clock, 7200)
             await expect(phone.button("Go online")).to_be_visible()
-            assert (await shift.operator.job(left)).state == job_pb.JOB_STATE_QUEUED
+            assert (await shift.operator.job(left)).state == pb.JOB_STATE_QUEUED
             await shift.shop.cancel(left, "nobody came")
             await phone.go_online()
-    assert (await shift.operator.job(job)).state == job_pb.JOB_STATE_COMPLETED
+    assert (await shift.operator.job(job)).state == pb.JOB_STATE_COMPLETED
 
 
 async def test_the_page_keeps_its_positions_for_an_overloaded_server_until_a_report_needs_them(shift: Shift) -> None:

@@ -12,10 +12,8 @@ import pytest
 from google.protobuf.timestamp_pb2 import Timestamp
 from playwright.async_api import Browser, Locator, Page, expect
 
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1 import pb
 from tests.support.browser import check_accessible
 from tests.support.kit import spec
 from tests.support.stream import CourierClient
@@ -39,28 +37,28 @@ async def desk() -> AsyncIterator[Desk]:
         yield desk
 
 
-async def order(desk: Desk, house: int, **more: object) -> job_pb.Job:
+async def order(desk: Desk, house: int, **more: object) -> pb.Job:
     """Place a delivery from the bakery to a house in Carrer Major. By default, it is due in the evening."""
     more = {"dropoff_before": START + timedelta(hours=8)} | more
     wanted = spec(HERE, (HERE[0] + 0.01, HERE[1] + house / 500), kind="JOB_KIND_DELIVERY", **more)
     wanted.pickup.label = "Plaça Nova 1, Ordino"
     wanted.dropoff.label = f"Carrer Major {house}, Ordino"
-    request = job_service_pb.PlaceJobRequest(request_id=f"order-{house}", client_id="bakery", spec=wanted)
+    request = pb.PlaceJobRequest(request_id=f"order-{house}", client_id="bakery", spec=wanted)
     stub = job_rpc.JobServiceStub(desk.channel)
     return (await stub.PlaceJob(request, metadata=desk.process.wallet.client("bakery"))).job
 
 
 @pytest.fixture(scope="module", autouse=True)
-async def jobs(desk: Desk) -> AsyncIterator[dict[str, job_pb.Job]]:
+async def jobs(desk: Desk) -> AsyncIterator[dict[str, pb.Job]]:
     """Return a job for each group of the list, in its order. No test changes them.
 
     Anna is en route, Jan's phone has died with a parcel on board, Marc has an offer, and Pau is offline.
     """
-    await desk.olu.call(SetProfileRequest(person_id="bakery", display_name="Forn Nou", roles=["client"]))
+    await desk.olu.call(pb.SetProfileRequest(person_id="bakery", display_name="Forn Nou", roles=["client"]))
     for courier_id, name in NAMES.items():
-        await desk.olu.call(SetProfileRequest(person_id=courier_id, display_name=name, roles=["courier"]))
+        await desk.olu.call(pb.SetProfileRequest(person_id=courier_id, display_name=name, roles=["courier"]))
 
-    async def taken(courier: CourierClient, house: int, *steps: str) -> job_pb.Job:
+    async def taken(courier: CourierClient, house: int, *steps: str) -> pb.Job:
         job = await order(desk, house)
         await courier.accept((await courier.offer()).offer_id)
         for step in steps:

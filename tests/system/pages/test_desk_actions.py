@@ -14,7 +14,7 @@ import pytest
 from playwright.async_api import Route, expect
 
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from tests.support.browser import check_accessible
 from tests.support.kit import stop
 from tests.support.stream import CourierClient
@@ -69,7 +69,7 @@ async def test_the_panel_and_the_map_show_every_stop_of_a_job(desk, screen, name
     job = await desk.job(name, here, stops=[door, door])
     await bo.accept((await bo.offer()).offer_id)
     await bo.report(job.job_id, "PICKED_UP")
-    progress = courier_pb.Progress(job_id=job.job_id, stop=1, step="PROGRESS_STEP_FAILED", reason="nobody at home")
+    progress = pb.Progress(job_id=job.job_id, stop=1, step="PROGRESS_STEP_FAILED", reason="nobody at home")
     await bo.done(progress=progress)
     await desk.open(screen, f"?job={job.job_id}")
     stops = ["Pickup", "Stop 1 not completed.*nobody at home", "Stop 2ETA", "Drop-offETA"]

@@ -10,7 +10,7 @@ from playwright.async_api import Browser, expect
 
 from dispatcher.core.times import HOUR_US
 from dispatcher.market import queries
-from gig.v1.oversight_service_pb2 import GetForecastRequest
+from gig.v1 import pb
 from tests.support.browser import check_accessible
 from tests.support.kit import MarketHarness
 from tests.system.pages.charts import drawn
@@ -31,7 +31,7 @@ async def desk() -> AsyncIterator[Desk]:
 async def test_the_desk_shows_jobs_and_couriers_of_each_hour_after_a_week(desk: Desk, browser: Browser) -> None:
     older = MarketHarness(zones=ZONES)
     older.place(pickup=IN_ZONE, dropoff=(IN_ZONE[0] + 0.005, IN_ZONE[1]))
-    week = queries.forecast(older.market, GetForecastRequest(), older.now + 168 * HOUR_US)
+    week = queries.forecast(older.market, pb.GetForecastRequest(), older.now + 168 * HOUR_US)
 
     async with await browser.new_context() as context:
         page = await context.new_page()

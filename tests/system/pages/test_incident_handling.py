@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from playwright.async_api import Page, expect
 
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.local.ports import free_port
 from services.metrics import prometheus
 from tests.support.stream import go_online
@@ -68,7 +68,7 @@ async def test_an_operator_resolves_a_bad_night_from_the_desk_alone(page: Page, 
 
             # Bo has gone home. Cy's phone dies with a parcel on board. Nobody has the skill that Zoe's job needs.
             bo = await desk.courier("bo", HERE)
-            await bo.done(go_offline=courier_pb.GoOffline())
+            await bo.done(go_offline=pb.GoOffline())
             bo.cut()
             cy = await desk.courier("cy", HERE)
             aboard = await desk.job("dave", HERE)
@@ -104,7 +104,7 @@ async def test_an_operator_resolves_a_bad_night_from_the_desk_alone(page: Page, 
             # Eve has given up. Otherwise Bo, who never moves, would be late for her if the remaining steps are slow.
             await job_row(page, waiting, "en_route").click()
             await confirm(await act(page, "Cancel the job"), "the client has left")
-            await bo.done(go_offline=courier_pb.GoOffline())
+            await bo.done(go_offline=pb.GoOffline())
 
             await job_row(page, stuck, "attention").click()
             await page.get_by_role("button", name="Why unassigned?").click()

@@ -13,9 +13,8 @@ from playwright.async_api import CDPSession, Page, expect
 from typer.testing import CliRunner
 
 from gig.client import AsyncOperatorClient, Server
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
-from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1 import pb
 from load_tests.load_generator.processes.server import ServerProcess, running_server
 from services.cli.main import app
 from tests.support.browser import check_accessible, open_signed_out
@@ -38,7 +37,7 @@ class TwoMarkets:
 async def markets(tab: tuple[Page, CDPSession]) -> AsyncIterator[TwoMarkets]:
     async with running_server("--market", "paris", "--market", "lyon") as server:
         async with signed_channel(server.target, server.wallet) as channel:
-            request = courier_pb.GoOnlineRequest(request_id="1", courier_id="bo", online=go_online((48.85, 2.35)))
+            request = pb.GoOnlineRequest(request_id="1", courier_id="bo", online=go_online((48.85, 2.35)))
             await courier_rpc.CourierServiceStub(channel).GoOnline(request, metadata=(("gig-market", "paris"),))
         page, _ = tab
         yield TwoMarkets(server, page)
@@ -125,7 +124,7 @@ async def test_a_link_replaces_another_persons_session_only_after_a_question(mar
     wallet = markets.server.wallet
     server = Server(markets.server.target, "paris")
     async with AsyncOperatorClient(server, "olu", wallet.token("operator", "olu")) as operator:
-        await operator.call(SetProfileRequest(person_id="ned", display_name="Ned Flint"))
+        await operator.call(pb.SetProfileRequest(person_id="ned", display_name="Ned Flint"))
         own, again, other = [(await operator.invite(name, ["client"])).link for name in ("amy", "amy", "ned")]
     token_link = markets.address(f"/orders#token={wallet.token('client', 'ned')}")
 

@@ -9,8 +9,7 @@ from pathlib import Path
 from playwright.async_api import Browser, expect
 
 from gig.client import AsyncOperatorClient
-from gig.v1.operations_service_pb2 import ListOpenAccountsRequest
-from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1 import pb
 from tests.support.browser import check_accessible, open_signed_out
 from tests.system.pages.conftest import block_large_libraries
 from tests.system.pages.desk import POLICY, act, confirm, running_desk
@@ -28,7 +27,7 @@ async def test_a_month_is_read_exported_and_settled_as_it_is_shown(browser: Brow
         page = await context.new_page()
         await block_large_libraries(page)
         bo = await desk.courier("bo", HERE)
-        await olu.call(SetProfileRequest(person_id="bakery", display_name="Boulangerie"))
+        await olu.call(pb.SetProfileRequest(person_id="bakery", display_name="Boulangerie"))
 
         async def deliver(number: int) -> int:
             job = await desk.job("bakery", HERE, number=number, reference=f"A-{number}")
@@ -64,7 +63,7 @@ async def test_a_month_is_read_exported_and_settled_as_it_is_shown(browser: Brow
         await page.get_by_role("button", name="Mark all as settled").click()
         await page.get_by_role("button", name="Confirm").click()
         await expect(row.locator(".badge")).to_contain_text("settled")
-        assert not (await olu.call(ListOpenAccountsRequest())).accounts
+        assert not (await olu.call(pb.ListOpenAccountsRequest())).accounts
         await check_accessible(page)
 
         async with page.expect_download() as download:

@@ -18,12 +18,7 @@ from dispatcher.market.job_model.orders import to_job_spec
 from geo.travel.models import Profile
 from gig.client import AsyncCourierClient, AsyncOperatorClient, Unavailable, delivery
 from gig.client.messages import to_place
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import PlaceJobRequest
-from gig.v1.offer_pb2 import Offer
-from gig.v1.operations_lists_pb2 import JobFilter
-from gig.v1.people_service_pb2 import ListProfilesRequest, SetProfileRequest
+from gig.v1 import pb
 from load_tests.load_generator.processes.server import ServerProcess, running_server
 from office.imports.orders import read_orders
 from services.local.roads import prepare
@@ -52,8 +47,8 @@ class Visit:
     async def press(self, name: str) -> None:
         await self.page.get_by_role("button", name=name).last.click()
 
-    async def jobs(self, client_id: str) -> list[job_pb.Job]:
-        return [job async for job in self.operator.find_jobs(JobFilter(client_id=client_id))]
+    async def jobs(self, client_id: str) -> list[pb.Job]:
+        return [job async for job in self.operator.find_jobs(pb.JobFilter(client_id=client_id))]
 
 
 @pytest.fixture(scope="module")
@@ -120,7 +115,7 @@ async def test_a_shop_places_an_order_once_despite_a_lost_response_and_cancels_i
     assert (job.stops[-1].collect_minor_units, job.stops[-1].details.phone) == (1250, "+376 (0) 123-456")
     sender = job.stops[0].details
     assert (sender.contact_name, sender.phone, sender.instructions) == ("Pau", "654 321", "Back door")
-    assert job.goods == types_pb.GOODS_EXPRESS
+    assert job.goods == pb.GOODS_EXPRESS
     assert price == f"${job.fare.total.minor_units / 100:.2f}"
     assert (await visit.operator.profile("bakery")).place.label == job.stops[0].place.label == "Mill Rd 99, Aldosa"
     assert (job.stops[0].place.approximate, job.stops[-1].place.approximate) == (True, False)
@@ -141,8 +136,8 @@ async def test_a_shop_places_an_order_once_despite_a_lost_response_and_cancels_i
 async def test_the_dialog_says_when_a_job_can_no_longer_be_cancelled(visit: Visit) -> None:
     page = visit.page
     pickup, dropoff = to_place(beside(ALDOSA, 0.2, 1)), to_place("Carrer Major 7a")
-    spec = job_pb.JobSpec(kind=types_pb.JOB_KIND_DELIVERY, pickup=pickup, dropoff=dropoff)
-    job = (await visit.operator.call(PlaceJobRequest(client_id="late-shop", spec=spec))).job
+    spec = pb.JobSpec(kind=pb.JOB_KIND_DELIVERY, pickup=pickup, dropoff=dropoff)
+    job = (await visit.operator.call(pb.PlaceJobRequest(client_id="late-shop", spec=spec))).job
     await visit.sign_in("client", "late-shop")
     await visit.press(f"#{job.number}")
     await visit.press("Cancel order")
@@ -253,7 +248,7 @@ async def test_a_shop_sees_its_delivery_advance_and_then_the_photo(visit: Visit)
     photo = io.BytesIO()
     segno.make("door").save(photo, kind="png")
     job = (
-        await visit.operator.call(PlaceJobRequest(client_id="grocer", spec=delivery(BIXES, beside(BIXES, 0, 4))))
+        await visit.operator.call(pb.PlaceJobRequest(client_id="grocer", spec=delivery(BIXES, beside(BIXES, 0, 4))))
     ).job
 
     await visit.sign_in("client", "grocer")
@@ -262,7 +257,7 @@ async def test_a_shop_sees_its_delivery_advance_and_then_the_photo(visit: Visit)
     async with AsyncCourierClient(server.target, "bo", server.wallet.token("courier", "bo")) as courier:
         await courier.go_online(BIXES)
         async for message in courier.events():
-            if isinstance(message, Offer):
+            if isinstance(message, pb.Offer):
                 await courier.accept(message)
                 break
         await courier.pick_up(job)
@@ -279,7 +274,7 @@ async def test_choosing_an_earlier_recipient_fills_the_contact_and_another_addre
     order = delivery(ALDOSA, "Carrer Major 10, Apt 3")
     order.content.dropoff.contact_name = "Eva Roca"
     order.content.dropoff.phone = "123 456"
-    await visit.operator.call(PlaceJobRequest(client_id="dairy", spec=order))
+    await visit.operator.call(pb.PlaceJobRequest(client_id="dairy", spec=order))
     await visit.sign_in("client", "dairy")
     await visit.press("New order")
     for typed, option, values in (
@@ -317,8 +312,8 @@ async def test_a_profile_that_arrives_late_leaves_the_focus_where_the_shop_types
 
 async def test_a_client_who_has_only_ordered_through_the_api_is_not_offered_as_new(visit: Visit) -> None:
     pickup, dropoff = to_place(beside(ALDOSA, 0.2, 1)), to_place("Carrer Major 7a")
-    spec = job_pb.JobSpec(kind=types_pb.JOB_KIND_DELIVERY, pickup=pickup, dropoff=dropoff)
-    await visit.operator.call(PlaceJobRequest(client_id="app-user", spec=spec))
+    spec = pb.JobSpec(kind=pb.JOB_KIND_DELIVERY, pickup=pickup, dropoff=dropoff)
+    await visit.operator.call(pb.PlaceJobRequest(client_id="app-user", spec=spec))
 
     await visit.sign_in("operator", "ola")
     await visit.press("New order")
@@ -338,7 +333,7 @@ async def test_an_operator_takes_an_order_with_a_stop_from_a_new_client(visit: V
     page = visit.page
     await page.route("**/maplibre-gl.js", lambda route: route.abort())  # the form works without its map
     await visit.operator.call(
-        SetProfileRequest(person_id="old", display_name="Old Mill", place=to_place(ALDOSA), roles=["client"])
+        pb.SetProfileRequest(person_id="old", display_name="Old Mill", place=to_place(ALDOSA), roles=["client"])
     )
 
     await visit.sign_in("operator", "ola")
@@ -362,7 +357,7 @@ async def test_an_operator_takes_an_order_with_a_stop_from_a_new_client(visit: V
     await page.get_by_role("button", name="Place order").dblclick()
     await expect(page.get_by_role("dialog")).to_contain_text(re.compile(r"#\d+ placed"))
 
-    (profile,) = (await visit.operator.call(ListProfilesRequest(role="client", text="nuria"))).profiles
+    (profile,) = (await visit.operator.call(pb.ListProfilesRequest(role="client", text="nuria"))).profiles
     (job,) = await visit.jobs(profile.person_id)
     assert (profile.phone, job.entered_by) == ("123 456", "ola")
     assert [stop.place.label for stop in job.stops[1:-1]] == ["Carrer Major 5, AD100 Aldosa"]
@@ -375,8 +370,8 @@ async def test_an_edit_keeps_what_the_form_does_not_show_and_an_ended_job_is_ord
     page = visit.page
     shop = f"florist-of-{role}"
     start_s = int(START.timestamp()) + 86_400
-    spec = job_pb.JobSpec(
-        kind=types_pb.JOB_KIND_DELIVERY,
+    spec = pb.JobSpec(
+        kind=pb.JOB_KIND_DELIVERY,
         pickup=to_place(beside(ALDOSA, 0.2, 1)),
         dropoff=to_place("Carrer Major 7a"),
         stops=[
@@ -392,7 +387,7 @@ async def test_an_edit_keeps_what_the_form_does_not_show_and_an_ended_job_is_ord
         needs_pickup_code=True,
         collect_minor_units=3000,
     )
-    job = (await visit.operator.call(PlaceJobRequest(client_id=shop, spec=spec))).job
+    job = (await visit.operator.call(pb.PlaceJobRequest(client_id=shop, spec=spec))).job
     await visit.sign_in(role, shop if role == "client" else "oda")
     if role == "client":
         await visit.press(f"#{job.number}")
@@ -412,7 +407,7 @@ async def test_an_edit_keeps_what_the_form_does_not_show_and_an_ended_job_is_ord
     wanted = to_job_spec(job)
     edited = to_job_spec(await visit.operator.job(job.job_id))
     assert "Major 5" in edited.dropoff.label
-    wanted.MergeFrom(job_pb.JobSpec(collect_minor_units=500, dropoff=edited.dropoff))
+    wanted.MergeFrom(pb.JobSpec(collect_minor_units=500, dropoff=edited.dropoff))
     assert edited == wanted
 
     await visit.operator.intervene("INTERVENTION_KIND_CANCEL_JOB", "closed", job_ids=[job.job_id])
@@ -434,7 +429,7 @@ async def test_a_shop_sets_tests_continues_and_removes_its_webhook(visit: Visit)
         await page.get_by_label("Webhook URL").fill(receiver.url)
         await visit.press("Save webhook")
         receiver.secret = await page.get_by_role("textbox", name="Signing secret").input_value()
-        await visit.operator.call(PlaceJobRequest(client_id="web-shop", spec=delivery(BIXES, beside(BIXES, 0, 4))))
+        await visit.operator.call(pb.PlaceJobRequest(client_id="web-shop", spec=delivery(BIXES, beside(BIXES, 0, 4))))
         await receiver.until_attempts(1)
         await visit.press("Send a test")
         await expect(page.get_by_text("responded with HTTP 410")).to_be_visible()
@@ -453,7 +448,7 @@ async def test_the_desk_accepts_a_trip_that_leaves_the_map_at_an_agreed_price(vi
     page = visit.page
     farm = to_place((ALDOSA[0] - 0.2, ALDOSA[1]))
     await visit.operator.call(
-        SetProfileRequest(person_id="farm", display_name="Hill Farm", place=farm, roles=["client"])
+        pb.SetProfileRequest(person_id="farm", display_name="Hill Farm", place=farm, roles=["client"])
     )
     await visit.sign_in("operator", "olu")
     await visit.press("New order")
@@ -466,4 +461,4 @@ async def test_the_desk_accepts_a_trip_that_leaves_the_map_at_an_agreed_price(vi
     await visit.press("Place order")
     await expect(page.get_by_label("Tracking link")).to_be_visible()
     (job,) = await visit.jobs("farm")
-    assert (job.fare.total.minor_units, job.trip_source) == (4550, job_pb.TRIP_SOURCE_OFF_MAP)
+    assert (job.fare.total.minor_units, job.trip_source) == (4550, pb.TRIP_SOURCE_OFF_MAP)

@@ -5,8 +5,7 @@ from __future__ import annotations
 from playwright.async_api import Browser, expect
 
 from gig.client import AsyncOperatorClient
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
-from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1 import pb
 from tests.support.browser import check_accessible
 from tests.support.previews import store_rides
 from tests.system.in_process import NO_LIMITS, serving
@@ -24,7 +23,7 @@ async def test_a_pay_cut_is_previewed_at_the_desk_and_shown_to_the_courier(brows
         await browser.new_context(viewport=VIEWPORT) as context,
     ):
         await operator.invite("bo", ["courier"])
-        await operator.call(SetProfileRequest(person_id="bo", display_name="Bo Lind"))
+        await operator.call(pb.SetProfileRequest(person_id="bo", display_name="Bo Lind"))
         await context.route("**/maplibre-gl.js", lambda route: route.abort())
         page = await context.new_page()
         await sign_in(page, server, "operator", "dora")
@@ -57,7 +56,7 @@ async def test_a_pay_cut_is_previewed_at_the_desk_and_shown_to_the_courier(brows
         )
 
         announced = (await operator.policy()).announced.policy
-        request = SetPolicyRequest(policy=announced, based_on=announced)
+        request = pb.SetPolicyRequest(policy=announced, based_on=announced)
         request.policy.ClearField("cancellations")
         await operator.call(request)
         await page.reload()

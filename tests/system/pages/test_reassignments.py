@@ -8,7 +8,7 @@ import pytest
 from playwright.async_api import expect
 
 from gig.client import AsyncRiderClient, JobSpec, delivery, place
-from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1 import pb
 from tests.support.browser import check_accessible
 from tests.system.pages.desk import POLICY, act, confirm, job_row, running_desk
 from tests.system.pages.phone import phone_with
@@ -33,7 +33,7 @@ async def test_a_new_courier_gets_a_job_finds_nobody_and_is_replaced_by_one_who_
 ):
     links = []
     for courier_id, name in NAMES.items():
-        await desk.olu.call(SetProfileRequest(person_id=courier_id, display_name=name, roles=["courier"]))
+        await desk.olu.call(pb.SetProfileRequest(person_id=courier_id, display_name=name, roles=["courier"]))
         links.append((await desk.olu.invite(courier_id, ["courier"])).link)
     async with (
         AsyncRiderClient(desk.process.target, "shop", desk.process.wallet.token("client", "shop")) as shop,

@@ -8,8 +8,7 @@ import pytest
 from playwright.async_api import Browser, expect
 
 from gig.client import AsyncOperatorClient
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
+from gig.v1 import pb
 from tests.support.browser import english_texts
 from tests.system.pages.desk import Desk, running_desk
 
@@ -34,9 +33,9 @@ async def test_a_reviewers_words_are_a_quotation_and_all_around_them_is_translat
     (await desk.courier(me, (1.0, 1.0))).cut()
     review_id = await desk.review(me)
     async with AsyncOperatorClient(target, "ria", wallet.token("reviewer", "ria")) as ria:
-        await ria.call(ClaimReviewRequest(review_id=review_id))
-        outcome = transparency_pb.REVIEW_OUTCOME_OVERTURNED
-        await ria.call(DecideReviewRequest(review_id=review_id, outcome=outcome, reason=written))
+        await ria.call(pb.ClaimReviewRequest(review_id=review_id))
+        outcome = pb.REVIEW_OUTCOME_OVERTURNED
+        await ria.call(pb.DecideReviewRequest(review_id=review_id, outcome=outcome, reason=written))
     async with await browser.new_context(locale=locale) as context:
         await context.route("**/plotly.min.js", lambda route: route.abort())
         page = await context.new_page()

@@ -11,12 +11,8 @@ import pytest
 from playwright.async_api import Browser, Page, expect
 
 from gig.client import delivery, place
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.access_service_pb2 import InvitePersonRequest
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from gig.v1.job_service_pb2_grpc import JobServiceStub
-from gig.v1.people_service_pb2 import SetProfileRequest
-from gig.v1.series_pb2 import CreateSeriesRequest, ListSeriesRequest
 from tests.support.browser import check_accessible
 from tests.support.times import START
 from tests.system.pages.desk import TIME_ZONE, Desk, act, confirm, running_desk
@@ -49,8 +45,8 @@ def in_days(days: int) -> datetime:
 async def test_pinned_parcels_are_a_run_at_the_desk_and_on_the_phone(
     desk: Desk, screen: Page, browser: Browser
 ) -> None:
-    await desk.olu.call(SetProfileRequest(person_id="bo", roles=["courier"]))
-    invitation = await desk.olu.call(InvitePersonRequest(person_id="bo", roles=["courier"]))
+    await desk.olu.call(pb.SetProfileRequest(person_id="bo", roles=["courier"]))
+    invitation = await desk.olu.call(pb.InvitePersonRequest(person_id="bo", roles=["courier"]))
     ready = in_days(1)
     # Each door can be reached in time, but not both streets.
     doors = [(f"{house} Mill Lane", 0.04 + house / 10_000) for house in range(1, 12)] + [("9 South Road", -0.04)]
@@ -59,9 +55,9 @@ async def test_pinned_parcels_are_a_run_at_the_desk_and_on_the_phone(
         spec = delivery(
             place(*SHOP, "Bookshop"), door, pickup_after=ready, dropoff_before=ready + timedelta(minutes=40)
         )
-        spec.goods = types_pb.GOODS_PARCEL
+        spec.goods = pb.GOODS_PARCEL
         spec.content.dropoff.contact_name = "Ida Berg"
-        await desk.olu.call(PlaceJobRequest(client_id="books", spec=spec))
+        await desk.olu.call(pb.PlaceJobRequest(client_id="books", spec=spec))
     await desk.job("zoe", SHOP, pickup_after=in_days(2), content={"pickup": {"contact_name": "Mr Tanaka"}})
 
     await desk.open(screen)
@@ -111,9 +107,9 @@ async def test_pinned_parcels_are_a_run_at_the_desk_and_on_the_phone(
 
 @pytest.mark.usefixtures("large_libraries")
 async def test_an_operator_pins_a_series_and_its_client_does_not_learn_to_whom(desk: Desk, screen: Page) -> None:
-    await desk.olu.call(SetProfileRequest(person_id="cy", roles=["courier"]))
+    await desk.olu.call(pb.SetProfileRequest(person_id="cy", roles=["courier"]))
     spec = delivery(place(*SHOP, "Bakery"), place(48.21, 16.37, "School"), pickup_after=in_days(3))
-    await desk.olu.call(CreateSeriesRequest(client_id="bakery", spec=spec, recurrence={"rule": "FREQ=DAILY"}))
+    await desk.olu.call(pb.CreateSeriesRequest(client_id="bakery", spec=spec, recurrence={"rule": "FREQ=DAILY"}))
 
     await desk.open(screen, "?client=bakery")
     await expect(screen.locator("[data-courier=cy]")).to_be_visible()
@@ -125,7 +121,7 @@ async def test_an_operator_pins_a_series_and_its_client_does_not_learn_to_whom(d
     await form.get_by_role("button", name="Requested by the courier").click()
     await expect(series).to_contain_text("reserved for cy")
 
-    request = ListSeriesRequest(client_id="bakery")
+    request = pb.ListSeriesRequest(client_id="bakery")
     seen = await JobServiceStub(desk.channel).ListSeries(request, metadata=desk.process.wallet.client("bakery"))
     assert not seen.series[0].HasField("pin")
 

@@ -14,8 +14,7 @@ from playwright.async_api import Browser, Locator, Page, expect
 
 from geo.travel.models import Profile
 from gig.client import AsyncRiderClient, JobSpec, Unavailable, delivery, place
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.transparency_service_pb2 import INTERVENTION_KIND_END_SHIFT
+from gig.v1 import pb
 from services.local.roads import prepare
 from tests.support.addresses import ALDOSA, beside, write_villages
 from tests.support.browser import check_accessible
@@ -26,8 +25,8 @@ SHOP = beside(ALDOSA, 0, 0)
 DOOR = beside(ALDOSA, 0, 8)
 DOOR_LABEL = "Carrer Major 40"
 OTHER_LABEL = "Carrer Major 7a"
-DELIVERED = job_pb.JOB_OUTCOME_DELIVERED
-RETURNED = job_pb.JOB_OUTCOME_RETURNED
+DELIVERED = pb.JOB_OUTCOME_DELIVERED
+RETURNED = pb.JOB_OUTCOME_RETURNED
 _numbers = itertools.count()
 
 
@@ -48,7 +47,7 @@ async def online(desk: Desk, browser: Browser, courier_id: str) -> AsyncIterator
     async with phone_with(browser, (await desk.olu.invite(courier_id, ["courier"])).link, SHOP) as phone:
         await phone.go_online("Car")
         yield phone
-        await desk.olu.intervene(INTERVENTION_KIND_END_SHIFT, "the test ends", courier_ids=[courier_id])
+        await desk.olu.intervene(pb.INTERVENTION_KIND_END_SHIFT, "the test ends", courier_ids=[courier_id])
 
 
 @dataclass
@@ -57,13 +56,13 @@ class Trip:
 
     desk: Desk
     phone: Phone
-    job: job_pb.Job
+    job: pb.Job
 
     async def miss(self) -> None:
         await self.phone.arrive()
         await self.phone.find_nobody()
 
-    async def result(self) -> job_pb.Job:
+    async def result(self) -> pb.Job:
         await self.phone.all_sent()
         return await self.desk.olu.job(self.job)
 
@@ -118,7 +117,7 @@ async def choose_at_desk(page: Page, choice: str, address: str) -> None:
         ("Retry delivery", "", DELIVERED),
         ("Correct the address and deliver", OTHER_LABEL, DELIVERED),
         ("Return the goods", OTHER_LABEL, RETURNED),
-        ("End without return", "", job_pb.JOB_OUTCOME_FAILED),
+        ("End without return", "", pb.JOB_OUTCOME_FAILED),
     ],
 )
 async def test_each_choice_after_nobody_was_there_ends_the_job(

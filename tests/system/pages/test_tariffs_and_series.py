@@ -10,10 +10,7 @@ import pytest
 from playwright.async_api import Browser, Page, expect
 
 from gig.client import AsyncOperatorClient, AsyncRiderClient, NotAllowed, delivery, place
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.operations_service_pb2 import GetClientTariffRequest, SetClientTariffRequest
-from gig.v1.policy_pb2 import Tariff
-from gig.v1.series_pb2 import ListSeriesRequest
+from gig.v1 import pb
 from load_tests.load_generator.processes.server import UNLIMITED, ServerProcess, running_server
 from tests.support.browser import check_accessible, open_signed_out
 from tests.support.times import AT_START, START
@@ -102,10 +99,10 @@ async def test_the_desk_edits_the_wage_and_does_not_undo_another_desk(window: Pa
 async def test_the_desk_keeps_each_tariff_of_a_kind_with_its_hours_and_flat_prices(
     window: Page, calm: ServerProcess
 ) -> None:
-    night = Tariff(kind="JOB_KIND_RIDE", name="night", from_hour="22:00", until_hour="06:00", base=900)
-    day = Tariff(kind="JOB_KIND_RIDE", base=500, zone_prices=[{"to_zone": "hills", "amount": 2000, "flat": True}])
+    night = pb.Tariff(kind="JOB_KIND_RIDE", name="night", from_hour="22:00", until_hour="06:00", base=900)
+    day = pb.Tariff(kind="JOB_KIND_RIDE", base=500, zone_prices=[{"to_zone": "hills", "amount": 2000, "flat": True}])
     async with AsyncOperatorClient(calm.target, "olu", calm.wallet.token("operator", "olu")) as operator:
-        request = SetClientTariffRequest(operator_id="olu", reason="contract", client_id="hotel", fares=[night, day])
+        request = pb.SetClientTariffRequest(operator_id="olu", reason="contract", client_id="hotel", fares=[night, day])
         await operator.call(request)
         await sign_in(window, calm, "operator", "dora")
         await window.get_by_role("link", name="Policy").wait_for()
@@ -116,7 +113,7 @@ async def test_the_desk_keeps_each_tariff_of_a_kind_with_its_hours_and_flat_pric
         await press(window, "Save")
         await expect(window.locator("#toast")).to_contain_text("saved")
         night.base = 950
-        assert (await operator.call(GetClientTariffRequest(client_id="hotel"))).tariff.fares == [night, day]
+        assert (await operator.call(pb.GetClientTariffRequest(client_id="hotel"))).tariff.fares == [night, day]
 
 
 @pytest.mark.parametrize("role", ["client", "operator"])
@@ -166,14 +163,14 @@ async def test_a_repeated_order_is_skipped_changed_and_ended(window: Page, calm:
         question = window.get_by_role("dialog", name="End this recurring order?")
         await question.get_by_role("button", name="End it" if role == "client" else "cancel booked jobs").click()
         await expect(window.get_by_text("No recurring orders")).to_be_visible()
-        assert [job.state async for job in shop.jobs() if job.number] == [job_pb.JOB_STATE_CANCELLED] * 2
+        assert [job.state async for job in shop.jobs() if job.number] == [pb.JOB_STATE_CANCELLED] * 2
 
 
 async def test_a_shop_cannot_list_the_series_of_all_clients(calm: ServerProcess) -> None:
     # Unlike the class for riders, this one does not fill in the client's id.
     async with AsyncOperatorClient(calm.target, "ann", calm.wallet.token("client", "ann")) as shop:
         with pytest.raises(NotAllowed):
-            await shop.call(ListSeriesRequest())
+            await shop.call(pb.ListSeriesRequest())
 
 
 async def test_an_order_repeats_at_a_time_that_has_passed_today(window: Page, calm: ServerProcess) -> None:

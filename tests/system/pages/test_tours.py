@@ -11,10 +11,7 @@ import pytest
 from playwright.async_api import Browser, Page, expect
 
 from gig.client import delivery, place
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.access_service_pb2 import InvitePersonRequest
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from services.edge.limits.limits import Quotas
 from tests.support.browser import check_accessible
 from tests.support.times import START
@@ -41,14 +38,14 @@ async def desk() -> AsyncIterator[Desk]:
         yield desk
 
 
-async def place_parcels(desk: Desk) -> list[job_pb.Job]:
+async def place_parcels(desk: Desk) -> list[pb.Job]:
     """Place orders around the shop. They are ready so late that the market does not offer them yet."""
     ready = START + timedelta(minutes=30)
     jobs = []
     for number in range(PARCELS):
         door = place(SHOP[0] + 0.005 * math.sin(number), SHOP[1] + 0.008 * math.cos(number), f"{number + 1} Ring Road")
         spec = delivery(place(*SHOP, "Bookshop"), door, pickup_after=ready)
-        jobs.append((await desk.olu.call(PlaceJobRequest(client_id="books", spec=spec))).job)
+        jobs.append((await desk.olu.call(pb.PlaceJobRequest(client_id="books", spec=spec))).job)
     return jobs
 
 
@@ -62,9 +59,9 @@ async def test_a_tour_goes_from_the_desk_to_the_first_door(desk: Desk, screen: P
     await dialog.get_by_role("button", name="Save").click()
     await expect(dialog).to_be_hidden()
     jobs = await place_parcels(desk)
-    assert {job.goods for job in jobs} == {types_pb.GOODS_PARCEL}
+    assert {job.goods for job in jobs} == {pb.GOODS_PARCEL}
 
-    invitation = await desk.olu.call(InvitePersonRequest(person_id="bo", roles=["courier"]))
+    invitation = await desk.olu.call(pb.InvitePersonRequest(person_id="bo", roles=["courier"]))
     async with phone_with(browser, invitation.link, SHOP) as phone:
         await phone.page.get_by_label("Cargo bike").check()
         await phone.page.get_by_role("button", name="Capacity").tap()
@@ -102,8 +99,8 @@ async def test_a_tour_goes_from_the_desk_to_the_first_door(desk: Desk, screen: P
         await phone.all_sent()
 
     left, *taken = [(await desk.olu.job(job)).state for job in jobs]
-    assert left == job_pb.JOB_STATE_QUEUED
-    assert sorted(taken) == [job_pb.JOB_STATE_PICKED_UP] * 24 + [job_pb.JOB_STATE_COMPLETED]
+    assert left == pb.JOB_STATE_QUEUED
+    assert sorted(taken) == [pb.JOB_STATE_PICKED_UP] * 24 + [pb.JOB_STATE_COMPLETED]
     await screen.locator("[data-courier=bo] a").first.click()
     await act(screen, "Capacity")
     await expect(dialog.get_by_label("Parcels")).to_have_value("30")

@@ -11,13 +11,8 @@ from playwright.async_api import Browser, WebError, expect
 from dispatcher.core.times import SECOND
 from gig.client import AsyncOperatorClient
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
-from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import ReportReadyRequest
-from gig.v1.operations_lists_pb2 import JobFilter
-from gig.v1.people_service_pb2 import SetProfileRequest
-from gig.v1.rating_service_pb2 import ListRatingsRequest
+from gig.v1 import pb
 from gig.v1.rating_service_pb2_grpc import RatingServiceStub
 from services.runtime.clock import SharedClock
 from tests.support.browser import check_accessible
@@ -43,9 +38,9 @@ async def test_a_recipient_follows_a_delivery_gives_the_code_and_rates_it(browse
         AsyncOperatorClient(server.target, "olu", WALLET.token("operator", "olu")) as operator,
         await browser.new_context(viewport={"width": 390, "height": 844}) as phone,
     ):
-        await operator.call(SetProfileRequest(person_id="shop", display_name="The Bakery"))
-        await operator.call(SetProfileRequest(person_id="bo", display_name="Bo"))
-        order = place_request("shop", AT, kind=types_pb.JOB_KIND_DELIVERY, proof=job_pb.PROOF_KIND_CODE)
+        await operator.call(pb.SetProfileRequest(person_id="shop", display_name="The Bakery"))
+        await operator.call(pb.SetProfileRequest(person_id="bo", display_name="Bo"))
+        order = place_request("shop", AT, kind=pb.JOB_KIND_DELIVERY, proof=pb.PROOF_KIND_CODE)
         job = (await job_rpc.JobServiceStub(channel).PlaceJob(order)).job
         printed = await run_gig(
             "job", "link", "1", "--target", server.target, "--token", WALLET.token("operator", "olu")
@@ -62,10 +57,10 @@ async def test_a_recipient_follows_a_delivery_gives_the_code_and_rates_it(browse
         await expect(page.locator("#headline")).to_have_text("Finding a courier")
         await expect(page.locator("#range")).to_have_text("No couriers are online")
         await operator.call(
-            ReportReadyRequest(job_id=job.job_id, ready_time={"seconds": job.place_time.seconds + 1800})
+            pb.ReportReadyRequest(job_id=job.job_id, ready_time={"seconds": job.place_time.seconds + 1800})
         )
         await expect(page.locator("#headline")).to_contain_text("Your order should be ready around")
-        await operator.call(ReportReadyRequest(job_id=job.job_id))
+        await operator.call(pb.ReportReadyRequest(job_id=job.job_id))
 
         bo = CourierClient(courier_rpc.CourierServiceStub(channel), "bo")
         await bo.online(AT)
@@ -85,7 +80,7 @@ async def test_a_recipient_follows_a_delivery_gives_the_code_and_rates_it(browse
         await expect(page.locator("#thanks")).to_have_text("Thank you for your rating.")
         job.courier_id = "bo"
         await rate_back(RatingServiceStub(channel), job)
-        assert [rating.stars for rating in (await operator.call(ListRatingsRequest(person_id="bo"))).ratings] == [4]
+        assert [rating.stars for rating in (await operator.call(pb.ListRatingsRequest(person_id="bo"))).ratings] == [4]
 
         base, _, secret = link.partition("/track#")
         for path in ("/live/catalogue", "/live/markets"):
@@ -141,8 +136,8 @@ async def test_a_rider_orders_a_car_finds_it_and_tips_rates_and_contests(browser
         link = await phone.new_page()
         await link.goto(await orders.get_by_label("Tracking link").input_value())
         await expect(link.locator("#headline")).to_have_text("Finding a driver")
-        (job,) = [job async for job in operator.find_jobs(JobFilter(client_id="ann"))]
-        assert (job.kind, job.stops[0].loaded.persons, job.pays_cash) == (types_pb.JOB_KIND_RIDE, 2, False)
+        (job,) = [job async for job in operator.find_jobs(pb.JobFilter(client_id="ann"))]
+        assert (job.kind, job.stops[0].loaded.persons, job.pays_cash) == (pb.JOB_KIND_RIDE, 2, False)
 
         bo = CourierClient(courier_rpc.CourierServiceStub(channel), "bo")
         await bo.online((1.03, 1.0))  # at the pickup, so that GPS confirms the arrival

@@ -21,7 +21,7 @@ import pytest
 
 from dispatcher.core.times import SECOND
 from gig.client import AsyncCourierClient, Job, Offer, Refused, Server, ride
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from load_tests.load_generator.people.clock import adapt_policy_to_speed
 from load_tests.load_generator.people.people import RETRY_LIMIT_S, UNAVAILABLE_CODES, People, build_retries
 from load_tests.load_generator.people.tokens import Wallet
@@ -175,7 +175,7 @@ class City:
                 await app.accept(event)
                 return
 
-    async def _drive(self, place_of: Callable[[str], types_pb.Place]) -> None:
+    async def _drive(self, place_of: Callable[[str], pb.Place]) -> None:
         """Let time pass, and report that each courier is at a place of their job."""
         self._clock.skip(STEP_S)
         positions = (place_of(self._jobs[number]).position for number in range(COURIERS))

@@ -11,9 +11,8 @@ import pytest
 
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
 from load_tests.load_generator.processes.server import UNLIMITED, ServerFailed, ServerProcess, make_data_directory
 from tests.support.matchers import FARTHEST
@@ -62,11 +61,11 @@ async def channel(server: ServerProcess) -> AsyncIterator[grpc.aio.Channel]:
 
 async def publish(channel: grpc.aio.Channel, matcher: str, limit_s: int = 60) -> None:
     oversight = oversight_rpc.OversightServiceStub(channel)
-    policy = (await oversight.GetPolicy(oversight_pb.GetPolicyRequest())).policy
+    policy = (await oversight.GetPolicy(pb.GetPolicyRequest())).policy
     policy.matching.matcher = matcher
     policy.matching.solve_limit.seconds = limit_s
     policy.offers.time_to_answer.seconds = 150
-    await oversight.SetPolicy(oversight_pb.SetPolicyRequest(request_id=matcher, operator_id="olu", policy=policy))
+    await oversight.SetPolicy(pb.SetPolicyRequest(request_id=matcher, operator_id="olu", policy=policy))
 
 
 async def offered(channel: grpc.aio.Channel, latitude: int, to: str):
@@ -89,11 +88,9 @@ async def test_the_matcher_of_the_policy_chooses_and_every_explanation_names_it(
     assert offer.reason.matcher == "mine:farthest"
     transparency = transparency_rpc.TransparencyServiceStub(channel)
     for courier_id in ("far-10", "near-10"):
-        (decision,) = (
-            one for one in await listed(transparency, courier_id) if one.kind == transparency_pb.DECISION_KIND_OFFER
-        )
+        (decision,) = (one for one in await listed(transparency, courier_id) if one.kind == pb.DECISION_KIND_OFFER)
         assert "The operator's custom algorithm (mine:farthest) chose" in decision.sentence
-    request = transparency_pb.ExplainNoOfferRequest(courier_id="near-10", job_id=job_id)
+    request = pb.ExplainNoOfferRequest(courier_id="near-10", job_id=job_id)
     why = await transparency.ExplainNoOffer(request, metadata=caller("courier", "near-10"), timeout=60)
     (lost,) = (one for one in why.rounds if one.round_sequence == offer.round_sequence)
     assert lost.verified

@@ -28,8 +28,8 @@ from dispatcher.market import Market
 from dispatcher.measures import Measures, Reading
 from dispatcher.measures.report import compute_reading
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
-from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
+from gig.v1 import pb
 from load_tests.load_generator.demo.summary import describe_evening
 from load_tests.load_generator.processes.server import ServerFailed, ServerProcess, make_data_directory, running_server
 from services.cli.main import app
@@ -234,7 +234,7 @@ async def test_after_sigterm_and_a_restart_every_job_is_there() -> None:
         async with signed_channel(server.target, server.wallet) as channel:
             stub = job_rpc.JobServiceStub(channel)
             for answer in placed:
-                request = job_service_pb.GetJobRequest(job_id=answer.job.job_id)
+                request = pb.GetJobRequest(job_id=answer.job.job_id)
                 assert (await stub.GetJob(request, metadata=server.wallet.client("ann"))).job == answer.job
             again = await stub.PlaceJob(place_request("ann", (1.0, 1.0), 7))
             assert again.job.job_id == placed[7].job.job_id

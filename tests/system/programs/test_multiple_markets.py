@@ -12,12 +12,9 @@ import grpc
 import numpy as np
 import pytest
 
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as rpc
-from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from load_tests.cities.city import GeneratedCity
 from load_tests.load_generator.people.tokens import Wallet
 from load_tests.load_generator.processes.server import ServerProcess
@@ -31,10 +28,10 @@ from tests.system.in_process import serving
 CITIES = {"paris": (48.8566, 2.3522), "lyon": (45.764, 4.8357)}
 
 
-def quote(request_id: str, latitude: float, longitude: float) -> job_service_pb.QuoteJobRequest:
-    place = types_pb.Place(position=types_pb.Position(latitude=latitude, longitude=longitude))
-    spec = job_pb.JobSpec(kind=types_pb.JOB_KIND_RIDE, pickup=place, dropoff=place)
-    return job_service_pb.QuoteJobRequest(request_id=request_id, client_id="anna", spec=spec)
+def quote(request_id: str, latitude: float, longitude: float) -> pb.QuoteJobRequest:
+    place = pb.Place(position=pb.Position(latitude=latitude, longitude=longitude))
+    spec = pb.JobSpec(kind=pb.JOB_KIND_RIDE, pickup=place, dropoff=place)
+    return pb.QuoteJobRequest(request_id=request_id, client_id="anna", spec=spec)
 
 
 def markets_file(folder: Path) -> Path:
@@ -50,9 +47,7 @@ def markets_file(folder: Path) -> Path:
 async def zones_of(server: ServerProcess, market_id: str) -> str:
     async with grpc.aio.insecure_channel(server.target) as channel:
         stub = oversight_rpc.OversightServiceStub(channel)
-        answer = await stub.GetZones(
-            oversight_pb.GetZonesRequest(), metadata=Wallet(server.wallet.issuer, market_id).operator()
-        )
+        answer = await stub.GetZones(pb.GetZonesRequest(), metadata=Wallet(server.wallet.issuer, market_id).operator())
         return str(answer.geojson)
 
 
@@ -74,16 +69,12 @@ async def test_calls_find_their_market_by_place_by_id_and_by_name(several: Serve
         for market_id, centre in CITIES.items():
             quoted = (await jobs.QuoteJob(quote(f"q-{market_id}", *centre), metadata=anna)).quote
             assert quoted.quote_id.startswith(f"{market_id}-")
-            place = job_service_pb.PlaceJobRequest(
-                request_id=f"p-{market_id}", client_id="anna", quote_id=quoted.quote_id
-            )
+            place = pb.PlaceJobRequest(request_id=f"p-{market_id}", client_id="anna", quote_id=quoted.quote_id)
             job = (await jobs.PlaceJob(place, metadata=anna)).job
-            assert (
-                await jobs.GetJob(job_service_pb.GetJobRequest(job_id=job.job_id), metadata=anna)
-            ).job.job_id == job.job_id
+            assert (await jobs.GetJob(pb.GetJobRequest(job_id=job.job_id), metadata=anna)).job.job_id == job.job_id
 
             named = Wallet(several.wallet.issuer, market_id).client("anna")
-            listed = await jobs.ListJobs(job_service_pb.ListJobsRequest(client_id="anna"), metadata=named)
+            listed = await jobs.ListJobs(pb.ListJobsRequest(client_id="anna"), metadata=named)
             assert [one.job_id for one in listed.jobs] == [job.job_id]
             async with http.post(
                 "/gig.v1.JobService/ListJobs", json={"clientId": "anna"}, headers=dict(named)
@@ -93,7 +84,7 @@ async def test_calls_find_their_market_by_place_by_id_and_by_name(several: Serve
         with pytest.raises(grpc.aio.AioRpcError, match="outside every market's service area; the nearest are lyon"):
             await jobs.QuoteJob(quote("q-nowhere", 45.0, 5.5), metadata=anna)
         with pytest.raises(grpc.aio.AioRpcError, match="specify one in the metadata"):
-            await jobs.ListJobs(job_service_pb.ListJobsRequest(client_id="anna"), metadata=anna)
+            await jobs.ListJobs(pb.ListJobsRequest(client_id="anna"), metadata=anna)
 
 
 async def test_an_operator_of_one_market_sees_nothing_of_another(several: ServerProcess) -> None:
@@ -133,9 +124,7 @@ async def test_a_server_that_others_reach_shows_nothing_without_a_token(postgres
             jobs = rpc.JobServiceStub(channel)
             in_b = bearer(server.wallet.issuer.token("client", "ann", 600, ["b"]))
             job = (await jobs.PlaceJob(place_request("ann", (1.0, 1.0)), metadata=in_b)).job
-            link = (
-                await jobs.GetTrackingLink(job_service_pb.GetTrackingLinkRequest(job_id=job.job_id), metadata=in_b)
-            ).link
+            link = (await jobs.GetTrackingLink(pb.GetTrackingLinkRequest(job_id=job.job_id), metadata=in_b)).link
         page, _, secret = link.partition("#")
         async with http.post(f"{base}/track/job", json={"secret": secret}) as tracked:
             assert (page, tracked.status) == ("https://gig.example.com/track?market=b", 200)

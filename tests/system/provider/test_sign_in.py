@@ -13,7 +13,7 @@ import pytest
 from playwright.async_api import Browser, Page, expect
 
 from gig.client import AsyncOperatorClient
-from gig.v1.access_service_pb2 import SignOutRequest
+from gig.v1 import pb
 from load_tests.load_generator.processes.server import running_server
 from services.edge.auth.claims import subject_to_id
 from services.local.ports import free_port
@@ -112,7 +112,7 @@ async def test_people_sign_in_and_out_across_an_outage_and_a_new_key(folder: Pat
         # A browser that was away during its sign-out cannot renew its token.
         await page.goto("about:blank")
         async with AsyncOperatorClient(server.target, "", token) as client:
-            await client.call(SignOutRequest(person_id=name, all_devices=True))
+            await client.call(pb.SignOutRequest(person_id=name, all_devices=True))
         assert (await page.request.post(f"{pages}/session/renew")).ok
         assert not await token_of(page)
         await page.close()

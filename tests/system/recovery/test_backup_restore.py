@@ -23,12 +23,7 @@ from gig.client import (
     Server,
     delivery,
 )
-from gig.v1.access_service_pb2 import CreateKeyRequest
-from gig.v1.operations_service_pb2 import AdmitCourierRequest
-from gig.v1.oversight_service_pb2 import ATTENTION_KIND_BACKUP, ATTENTION_KIND_RESTORED
-from gig.v1.pay_service_pb2 import GetStatementRequest
-from gig.v1.transparency_service_pb2 import INTERVENTION_KIND_CANCEL_JOB, EraseMyDataRequest
-from gig.v1.webhook_service_pb2 import ListWebhooksRequest, SetWebhookRequest
+from gig.v1 import pb
 from load_tests.load_generator.people.tokens import Wallet
 from load_tests.load_generator.processes.server import copy_empty_database
 from services.cli.main import app
@@ -100,16 +95,16 @@ async def test_one_command_brings_back_a_day_after_the_loss_of_the_markets_folde
         olu = AsyncOperatorClient(target, "olu", tokens["olu"])
         shop = AsyncRiderClient(target, "shop", tokens["shop"])
         async with olu, shop, AsyncCourierClient(target, "bo", tokens["bo"]) as bo:
-            await olu.call(AdmitCourierRequest(operator_id="olu", courier_id="bo", reason="known"))
-            key = (await shop.call(CreateKeyRequest(person_id="shop"))).key
-            await shop.call(SetWebhookRequest(client_id="shop", url="http://127.0.0.1:9/"))
+            await olu.call(pb.AdmitCourierRequest(operator_id="olu", courier_id="bo", reason="known"))
+            key = (await shop.call(pb.CreateKeyRequest(person_id="shop"))).key
+            await shop.call(pb.SetWebhookRequest(client_id="shop", url="http://127.0.0.1:9/"))
             job = await olu.job(await deliver(shop, bo, PHOTO))
             statement = await bo.statement()
 
             async with AsyncRiderClient(target, "eve", tokens["eve"]) as eve:
                 erased_job = await eve.place(delivery("Birch Street 7", "Birch Street 9"))
-                await olu.intervene(INTERVENTION_KIND_CANCEL_JOB, "not needed", job_ids=[erased_job.job_id])
-                pseudonym = (await eve.call(EraseMyDataRequest(person_id="eve"))).pseudonym
+                await olu.intervene(pb.INTERVENTION_KIND_CANCEL_JOB, "not needed", job_ids=[erased_job.job_id])
+                pseudonym = (await eve.call(pb.EraseMyDataRequest(person_id="eve"))).pseudonym
             phone = (await renew(folder, (await olu.invite("cy", ["courier"])).link))["token"]
 
             await until(lambda: metric_of(folder.server, "gig_backup_timestamp_seconds"))  # the server's own
@@ -135,15 +130,15 @@ async def test_one_command_brings_back_a_day_after_the_loss_of_the_markets_folde
         async with olu, AsyncRiderClient(target, "shop", key) as shop:
             assert await olu.job(job) == job
             assert (await shop.proof(job)).content == PHOTO
-            assert (await olu.call(GetStatementRequest(worker_id="bo"))).lines == statement.lines
+            assert (await olu.call(pb.GetStatementRequest(worker_id="bo"))).lines == statement.lines
             assert (await olu.job(erased_job)).client_id == pseudonym
-            assert len((await olu.call(ListWebhooksRequest(client_id="shop"))).webhooks) == 1
+            assert len((await olu.call(pb.ListWebhooksRequest(client_id="shop"))).webhooks) == 1
             assert "new invitation" in str(await renew(folder, renewed_phone))
 
             new_job = await shop.place(delivery("Birch Street 7", "Birch Street 9"))
             assert new_job.number == lost_job.number + 10_000
 
             sentences = {item.kind: item.sentence async for item in olu.attention()}
-            assert "repeat its erasures and sign-outs" in sentences[ATTENTION_KIND_RESTORED]
-            assert "mount its disk" in sentences[ATTENTION_KIND_BACKUP]
+            assert "repeat its erasures and sign-outs" in sentences[pb.ATTENTION_KIND_RESTORED]
+            assert "mount its disk" in sentences[pb.ATTENTION_KIND_BACKUP]
             assert await metric_of(folder.server, "gig_backup_failed") == 1

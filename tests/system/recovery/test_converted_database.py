@@ -22,11 +22,9 @@ from dispatcher.market import queries
 from dispatcher.market.job_model.stops import get_open_stop_keys, to_stop_key
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
-from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import pay_service_pb2_grpc as pay_rpc
-from gig.v1.job_pb2 import Job, JobOutcome, StopPurpose, StopState
+from gig.v1 import pb
 from services.cli.main import app
 from services.local.postgres import EmbeddedPostgres
 from tests.support.kit import MarketHarness
@@ -84,20 +82,24 @@ STOPS = {
 }
 
 
-def described(job: Job) -> list[str]:
+def described(job: pb.Job) -> list[str]:
     rows = (
-        (one.stop_id, value_name(StopPurpose, one.purpose), value_name(StopState, one.state), one.first_attempt_id)
+        (
+            one.stop_id,
+            value_name(pb.StopPurpose, one.purpose),
+            value_name(pb.StopState, one.state),
+            one.first_attempt_id,
+        )
         for one in job.stops
     )
     return [" ".join(str(value) for value in row if value) for row in rows]
 
 
-async def jobs_by_case(channel) -> dict[str, Job]:
+async def jobs_by_case(channel) -> dict[str, pb.Job]:
     stub = job_rpc.JobServiceStub(channel)
     operator = caller("operator", "olu")
     return {
-        case: (await stub.GetJob(job_service_pb.GetJobRequest(job_id=one), metadata=operator)).job
-        for case, one in JOB_IDS.items()
+        case: (await stub.GetJob(pb.GetJobRequest(job_id=one), metadata=operator)).job for case, one in JOB_IDS.items()
     }
 
 
@@ -134,7 +136,7 @@ async def test_open_jobs_keep_their_codes_and_links_and_end_with_the_same_money(
         "returning": "returned",
         "redirected": "failed",
     }
-    assert {case: value_name(JobOutcome, job.outcome) for case, job in jobs.items()} == outcomes
+    assert {case: value_name(pb.JobOutcome, job.outcome) for case, job in jobs.items()} == outcomes
     # That server also counted the pay for the attempt that this courier gives up.
     money = RECORDED["money"] | {"redirected": {"held_minor_units": "1362"}}
     assert {case: MessageToDict(job.money, preserving_proto_field_name=True) for case, job in jobs.items()} == money
@@ -148,7 +150,7 @@ async def test_open_balances_are_carried_into_the_accounts_for_cash(old, postgre
     carried = {"again": (COURIER_CASH, -200), "handed": (COURIER_CASH, -100), "ann": (CLIENT_CASH, 300)}
     async with serving(postgres, database_url=old[0]) as server, signed_channel(server.target) as channel:
         for person_id, (account, amount) in carried.items():
-            request = pay_pb.GetAccountRequest(person_id=person_id)
+            request = pb.GetAccountRequest(person_id=person_id)
             found = await pay_rpc.PayServiceStub(channel).GetAccount(request, metadata=caller("operator", "olu"))
             assert [(one.account, one.balance.minor_units) for one in found.account.accounts] == [(account, amount)]
             assert {line.account for line in found.transfers} == {account}

@@ -32,17 +32,7 @@ from dispatcher.market import Market, queries
 from dispatcher.market.payments.rebilling import rebill
 from dispatcher.market.state.market import MarketState
 from gig.client import AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient, Server
-from gig.v1.courier_service_pb2 import ReportLocationsRequest
-from gig.v1.events_pb2 import Event
-from gig.v1.job_pb2 import JobMoney, JobState
-from gig.v1.log_service_pb2 import GetCheckpointRequest, GetReceiptRequest, Receipt
-from gig.v1.months_pb2 import GetTimesheetRequest, GetTimesheetResponse
-from gig.v1.offer_pb2 import Offer
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, GetPolicyRequest
-from gig.v1.pay_service_pb2 import GetStatementRequest
-from gig.v1.rating_service_pb2 import ListRatingsRequest
-from gig.v1.transparency_service_pb2 import GetMarketMeasuresRequest
-from gig.v1.types_pb2 import PriceLineKind
+from gig.v1 import pb
 from load_tests.load_generator.people.tokens import Wallet
 from services.audit.event_log import NOT_REPRODUCIBLE, LogObserver
 from services.edge.auth.issuing import load_development_issuer
@@ -92,7 +82,7 @@ class Directory:
     def rider(self, server: ServerTask) -> AsyncRiderClient:
         return AsyncRiderClient(Server(server.target), "ann", self.token("client", "ann"))
 
-    async def events(self) -> list[Event]:
+    async def events(self) -> list[pb.Event]:
         return [event async for event in LogReader(self.connection, "main").read()]
 
 
@@ -135,17 +125,17 @@ async def recovered(directory: Directory, source: str) -> MarketHarness:
 
 
 async def read_statement(operator: AsyncOperatorClient, worker_id: str) -> list[str]:
-    statement = await operator.call(GetStatementRequest(worker_id=worker_id))
-    return [f"{PriceLineKind.Name(line.kind)} {line.minor_units}" for line in statement.lines]
+    statement = await operator.call(pb.GetStatementRequest(worker_id=worker_id))
+    return [f"{pb.PriceLineKind.Name(line.kind)} {line.minor_units}" for line in statement.lines]
 
 
 async def read_stars(operator: AsyncOperatorClient, person_id: str) -> list[int]:
-    response = await operator.call(ListRatingsRequest(person_id=person_id))
+    response = await operator.call(pb.ListRatingsRequest(person_id=person_id))
     return [rating.stars for rating in response.ratings]
 
 
 async def complete_the_ride(directory: Directory, operator: AsyncOperatorClient, cy: AsyncCourierClient) -> None:
-    await cy.call(ReportLocationsRequest(locations={"latitudes": [THERE[0]], "longitudes": [THERE[1]]}))
+    await cy.call(pb.ReportLocationsRequest(locations={"latitudes": [THERE[0]], "longitudes": [THERE[1]]}))
     await cy.complete(directory.expected["job_ids"]["in progress"])
     await cy.flush()
     assert await read_statement(operator, "cy") == directory.expected["statement_after_completion"]
@@ -158,7 +148,7 @@ async def test_jobs_money_and_ratings_carry_over(directory: Directory) -> None:
     async with directory.server() as server, directory.operator(server) as operator:
         for name, job_id in expected["job_ids"].items():
             job = await operator.job(job_id)
-            assert {"state": JobState.Name(job.state), "fare": job.fare.total.minor_units} == expected["jobs"][name]
+            assert {"state": pb.JobState.Name(job.state), "fare": job.fare.total.minor_units} == expected["jobs"][name]
 
         for worker_id, lines in expected["statements"].items():
             assert await read_statement(operator, worker_id) == lines
@@ -176,9 +166,9 @@ async def test_jobs_money_and_ratings_carry_over(directory: Directory) -> None:
 @every_source
 async def test_wages_and_the_reservation_carry_over(directory: Directory) -> None:
     async with directory.server() as server, directory.operator(server) as operator:
-        timesheet = await operator.call(GetTimesheetRequest(courier_id="wes", month="2100-01"))
+        timesheet = await operator.call(pb.GetTimesheetRequest(courier_id="wes", month="2100-01"))
         timesheet.rows[0].ClearField("sequence")  # version 0.3.0 did not report it
-        assert timesheet == ParseDict(directory.expected["timesheet"], GetTimesheetResponse())
+        assert timesheet == ParseDict(directory.expected["timesheet"], pb.GetTimesheetResponse())
 
         rae = await operator.courier("rae")
         assert [job.job_id for job in rae.reserved_jobs] == [directory.expected["job_ids"]["reserved"]]
@@ -199,7 +189,7 @@ async def test_a_retried_request_returns_its_first_response(directory: Directory
             assert response == ParseDict(call["response"], type(response)())
 
         for name, job_id in directory.expected["job_ids"].items():
-            assert (await operator.job(job_id)).money == ParseDict(directory.expected["money"][name], JobMoney())
+            assert (await operator.job(job_id)).money == ParseDict(directory.expected["money"][name], pb.JobMoney())
 
 
 @pytest.mark.parametrize("version", ["0.4.0"])
@@ -241,8 +231,8 @@ async def test_the_hold_can_be_released_and_the_ride_finished(directory: Directo
         await complete_the_ride(directory, operator, cy)
 
         release = {"outcome": "REVIEW_OUTCOME_OVERTURNED", "reason": "The client confirms the toll."}
-        await operator.call(ClaimReviewRequest(review_id=hold["review_id"]))
-        await operator.call(DecideReviewRequest(review_id=hold["review_id"], **release))
+        await operator.call(pb.ClaimReviewRequest(review_id=hold["review_id"]))
+        await operator.call(pb.DecideReviewRequest(review_id=hold["review_id"], **release))
         assert await read_statement(operator, "di") == hold["statement_after_release"]
 
     events = await directory.events()
@@ -260,8 +250,8 @@ async def test_the_audit_the_announcement_and_the_open_ride_carry_over(directory
         directory.operator(server) as operator,
         directory.courier(server, "cy") as cy,
     ):
-        audit = (await operator.call(GetMarketMeasuresRequest())).audit
-        announced = (await operator.call(GetPolicyRequest())).announced
+        audit = (await operator.call(pb.GetMarketMeasuresRequest())).audit
+        announced = (await operator.call(pb.GetPolicyRequest())).announced
         await complete_the_ride(directory, operator, cy)
 
     tests = ("pay:courier", "pay:acceptance_rate", "offers:rating", "offers:acceptance_rate", "offers:just_declined")
@@ -373,13 +363,13 @@ async def test_a_new_bill_of_an_unchanged_completed_job_posts_nothing(directory:
 
 @every_version
 async def test_the_receipt_holds_and_no_sealed_field_changes(directory: Directory, version: str) -> None:
-    recorded = Parse((VERSIONS[version] / "receipt.json").read_bytes(), Receipt())
+    recorded = Parse((VERSIONS[version] / "receipt.json").read_bytes(), pb.Receipt())
     old, lines = check_receipt(recorded)
     assert sum(line.minor_units for line in lines) == directory.expected["ledger"]["workers"]["bo"]
 
     async with directory.server() as server, directory.operator(server) as operator:
-        receipt = (await operator.call(GetReceiptRequest(worker_id="bo"))).receipt
-        response = await operator.call(GetCheckpointRequest(known_size=old.size))
+        receipt = (await operator.call(pb.GetReceiptRequest(worker_id="bo"))).receipt
+        response = await operator.call(pb.GetCheckpointRequest(known_size=old.size))
 
     assert check_receipt(receipt)[1] == lines
     new = open_checkpoint(response.checkpoint, recorded.verifier_key)
@@ -425,7 +415,7 @@ async def test_the_open_jobs_can_be_finished(directory: Directory) -> None:
     ):
         await complete_the_ride(directory, operator, cy)
 
-        await cy.accept(await next_of(updates, Offer))
+        await cy.accept(await next_of(updates, pb.Offer))
         await cy.pick_up(job_ids["queued"])
         await cy.complete(job_ids["queued"])
         await cy.go_offline()

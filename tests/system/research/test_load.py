@@ -15,7 +15,7 @@ import pytest
 from typer.testing import CliRunner
 
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
-from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pb
 from load_tests.load_generator.people.clock import MarketClock
 from load_tests.load_generator.people.scenario import LoadScenario
 from load_tests.load_generator.playback.runner import LoadPlan, run_load
@@ -139,9 +139,9 @@ async def test_a_run_names_another_clock_speed_first_and_ends_soon_after_its_lim
     assert result.wall_s >= 1, "the limit counts from the first request"
 
 
-def view_at(seconds: int) -> oversight_pb.MarketView:
+def view_at(seconds: int) -> pb.MarketView:
     """Return the view of a market whose clock stands still, so that the test does not depend on its own speed."""
-    return oversight_pb.MarketView(time=timestamp(START + seconds * SECOND), clock_speed=0)
+    return pb.MarketView(time=timestamp(START + seconds * SECOND), clock_speed=0)
 
 
 async def test_a_scenario_whose_clock_is_behind_catches_up_with_the_server() -> None:

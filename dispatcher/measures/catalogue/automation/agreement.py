@@ -10,7 +10,7 @@ from dispatcher.measures.declaration import Family, Value, counter, gauge, measu
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 
 @dataclass(slots=True)
@@ -27,7 +27,7 @@ class SecondOpinions:
     pairs: Counter[str] = field(default_factory=Counter)
 
     @on("review_decided")
-    def add(self, body: events_pb.ReviewDecided, _records: Records) -> None:
+    def add(self, body: pb.ReviewDecided, _records: Records) -> None:
         if len(body.review.opinions) > 1:
             self.reviews += 1
             first, second = body.review.opinions[:2]

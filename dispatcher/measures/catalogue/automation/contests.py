@@ -20,13 +20,12 @@ from dispatcher.measures.declaration import (
 from dispatcher.measures.reading import MIN_GROUP, Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 
 MAX_STORED_WEEKS = 53
 OUTCOMES = ("opened", "upheld", "overturned")
-KINDS = tuple(name for number, name in value_names(transparency_pb.DecisionKind).items() if number)
-CONTEST = transparency_pb.REVIEW_KIND_CONTEST
+KINDS = tuple(name for number, name in value_names(pb.DecisionKind).items() if number)
+CONTEST = pb.REVIEW_KIND_CONTEST
 
 
 @dataclass(slots=True)
@@ -46,17 +45,17 @@ class Contests:
     people: list[str] = field(default_factory=list)
 
     @on("review_opened")
-    def add_opened(self, body: events_pb.ReviewOpened, records: Records) -> None:
+    def add_opened(self, body: pb.ReviewOpened, records: Records) -> None:
         if body.review.kind == CONTEST:
             self._add(body.review, "opened", to_local_day(records.now_us, records.policy.zone))
 
     @on("review_decided")
-    def add_decided(self, body: events_pb.ReviewDecided, records: Records) -> None:
+    def add_decided(self, body: pb.ReviewDecided, records: Records) -> None:
         review = body.review
         if review.kind != CONTEST:
             return
 
-        is_overturned = review.outcome == transparency_pb.REVIEW_OUTCOME_OVERTURNED
+        is_overturned = review.outcome == pb.REVIEW_OUTCOME_OVERTURNED
         outcome = "overturned" if is_overturned else "upheld"
         _, opened_us = records.last_review
         self._add(review, outcome, to_local_day(opened_us, records.policy.zone))
@@ -70,8 +69,8 @@ class Contests:
     def rename(self, person_id: str, pseudonym: str) -> None:
         self.people = [pseudonym if name == person_id else name for name in self.people]
 
-    def _add(self, review: transparency_pb.Review, outcome: str, opened: date) -> None:
-        kind = value_name(transparency_pb.DecisionKind, review.decision_kind)
+    def _add(self, review: pb.Review, outcome: str, opened: date) -> None:
+        kind = value_name(pb.DecisionKind, review.decision_kind)
         self.counts[f"{kind}/{outcome}"] += 1
 
         monday = opened - timedelta(days=opened.weekday())

@@ -10,7 +10,7 @@ from dispatcher.measures.declaration import Family, Value, gauge, measure, to_sa
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 
 @dataclass(slots=True)
@@ -26,7 +26,7 @@ class DataVolume:
     time_sum_s: float = 0.0
 
     @on("round_settled")
-    def add(self, body: events_pb.RoundSettled, records: Records) -> None:
+    def add(self, body: pb.RoundSettled, records: Records) -> None:
         positions = len(body.moved_number_deltas)
         self.positions += positions
         self.time_sum_s += positions * (records.now_us / SECOND)

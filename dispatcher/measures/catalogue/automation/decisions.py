@@ -20,11 +20,7 @@ from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit, label_plainly
 from dispatcher.pricing.surge import NO_SURGE_PERCENT
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 
 KINDS = ("offer", "price", "surge", "score", "standing", "exclusion", "contest", "flag", "intervention", "change")
 DECIDERS = ("rule", "solver", "human")
@@ -35,12 +31,12 @@ DECIDER_LABELS = {"rule": "by rule", "solver": "by algorithm", "human": "manual"
 # --- Checks for complete explanations
 
 
-def _follows_agreement(offer: offer_pb.Offer) -> bool:
+def _follows_agreement(offer: pb.Offer) -> bool:
     """Return whether the courier had reserved or accepted the job before this offer."""
     return bool(offer.reservation_offer_id) or offer.HasField("first_accept_time")
 
 
-def offer_has_reason(offer: offer_pb.Offer, needs_round: bool = True) -> bool:
+def offer_has_reason(offer: pb.Offer, needs_round: bool = True) -> bool:
     """Return whether an offer explains why its courier was chosen. Pass ``needs_round=False`` for reservations."""
     if offer.intervention_decision_id or _follows_agreement(offer):
         return True
@@ -52,15 +48,15 @@ def offer_has_reason(offer: offer_pb.Offer, needs_round: bool = True) -> bool:
     return bool(offer.policy_version and has_round and reason.couriers_considered and has_costs)
 
 
-def price_has_reason(job: job_pb.Job) -> bool:
+def price_has_reason(job: pb.Job) -> bool:
     return bool(job.policy_version and job.fare.lines and job.pay.lines)
 
 
-def surge_has_reason(job: job_pb.Job) -> bool:
+def surge_has_reason(job: pb.Job) -> bool:
     return bool(job.policy_version and get_why(job.surge))
 
 
-def rating_has_reason(rating: rating_pb.Rating) -> bool:
+def rating_has_reason(rating: pb.Rating) -> bool:
     """Return whether a rating is explained: by its stars and new score if counted, or by a reason if excluded."""
     if not rating.decision_id:
         return False
@@ -69,7 +65,7 @@ def rating_has_reason(rating: rating_pb.Rating) -> bool:
     return bool(rating.counted_stars and rating.score_after)
 
 
-def standing_has_reason(change: rating_pb.StandingChange) -> bool:
+def standing_has_reason(change: pb.StandingChange) -> bool:
     if not change.policy_version:
         return False
     return bool(get_why(change) or (change.rule and change.cause))
@@ -95,22 +91,22 @@ class Decisions:
         self.counts[f"{kind}/{decider}"] += 1
         self.explained[kind] += 1 if explained else 0
 
-    def _add_priced_job(self, job: job_pb.Job) -> None:
+    def _add_priced_job(self, job: pb.Job) -> None:
         self.add("price", "rule", price_has_reason(job))
         if job.surge.multiplier_percent > NO_SURGE_PERCENT:
             self.add("surge", "rule", surge_has_reason(job))
 
     @on("job_quoted")
-    def add_quote(self, body: events_pb.JobQuoted, _records: Records) -> None:
+    def add_quote(self, body: pb.JobQuoted, _records: Records) -> None:
         self._add_priced_job(body.job)
 
     @on("job_placed")
-    def add_price(self, body: events_pb.JobPlaced, _records: Records) -> None:
+    def add_price(self, body: pb.JobPlaced, _records: Records) -> None:
         if not body.job.HasField("quote_expire_time"):  # a quoted price was already counted with its quote
             self._add_priced_job(body.job)
 
     @on("offer_made")
-    def add_offer(self, body: events_pb.OfferMade, _records: Records) -> None:
+    def add_offer(self, body: pb.OfferMade, _records: Records) -> None:
         offer = body.offer
         if offer.intervention_decision_id:
             decider = "human"
@@ -122,57 +118,57 @@ class Decisions:
         self.add("offer", decider, offer_has_reason(offer))
 
     @on("reservation_offered")
-    def add_reservation_offer(self, body: events_pb.ReservationOffered, _records: Records) -> None:
+    def add_reservation_offer(self, body: pb.ReservationOffered, _records: Records) -> None:
         self.add("offer", "solver", offer_has_reason(body.offer, needs_round=False))
 
     @on("reservation_ended")
-    def add_reservation_end(self, body: events_pb.ReservationEnded, _records: Records) -> None:
+    def add_reservation_end(self, body: pb.ReservationEnded, _records: Records) -> None:
         if body.decision_id:  # otherwise the courier, the client or an operator decided
             kind = "price" if body.postings.legs else "offer"  # anything that moves money is a price decision
             self.add(kind, "rule", bool(body.cause))
 
     @on("job_cancelled", "job_failed")
-    def add_early_end(self, body: events_pb.JobCancelled | events_pb.JobFailed, _records: Records) -> None:
+    def add_early_end(self, body: pb.JobCancelled | pb.JobFailed, _records: Records) -> None:
         """Count the decision on fault, fee and compensation."""
         if body.decision_id:
             self.add("price", "rule", bool(body.policy_version and get_why(body)))
 
     @on("change_quoted", "change_answered")
-    def add_change(self, body: events_pb.ChangeQuoted | events_pb.ChangeAnswered, _records: Records) -> None:
+    def add_change(self, body: pb.ChangeQuoted | pb.ChangeAnswered, _records: Records) -> None:
         """Count the pricing of a change, or the outcome of asking the courier to accept it."""
         self.add("change", "rule", bool(body.change.policy_version))
 
     @on("job_rated")
-    def add_score(self, body: events_pb.JobRated, _records: Records) -> None:
+    def add_score(self, body: pb.JobRated, _records: Records) -> None:
         kind = "exclusion" if body.rating.cause else "score"  # only an excluded rating has a cause
         self.add(kind, "rule", rating_has_reason(body.rating))
 
     @on("rating_revised")
-    def add_revision(self, body: events_pb.RatingRevised, _records: Records) -> None:
+    def add_revision(self, body: pb.RatingRevised, _records: Records) -> None:
         explained = bool(body.reason and body.decided_by and body.rating.decision_id)
         kind = "exclusion" if body.rating.cause else "score"
         self.add(kind, "human", explained)
 
     @on("standing_changed")
-    def add_standing(self, body: events_pb.StandingChanged, _records: Records) -> None:
+    def add_standing(self, body: pb.StandingChanged, _records: Records) -> None:
         decider = "human" if body.change.decided_by else "rule"
         self.add("standing", decider, standing_has_reason(body.change))
 
     @on("progress_flagged")
-    def add_flag(self, body: events_pb.ProgressFlagged, _records: Records) -> None:
+    def add_flag(self, body: pb.ProgressFlagged, _records: Records) -> None:
         self.add("flag", "rule", bool(body.flag.policy_version and body.flag.facts))
 
     @on("operator_acted")
-    def add_intervention(self, body: events_pb.OperatorActed, _records: Records) -> None:
+    def add_intervention(self, body: pb.OperatorActed, _records: Records) -> None:
         self.add("intervention", "human", bool(body.intervention.reason))
 
     @on("review_decided")
-    def add_review(self, body: events_pb.ReviewDecided, _records: Records) -> None:
+    def add_review(self, body: pb.ReviewDecided, _records: Records) -> None:
         review = body.review
-        is_upheld = review.outcome == transparency_pb.REVIEW_OUTCOME_UPHELD
-        if review.kind == transparency_pb.REVIEW_KIND_CONTEST:
+        is_upheld = review.outcome == pb.REVIEW_OUTCOME_UPHELD
+        if review.kind == pb.REVIEW_KIND_CONTEST:
             self.add("contest", "human", bool(review.answer))
-        elif review.kind == transparency_pb.REVIEW_KIND_RATING and is_upheld:
+        elif review.kind == pb.REVIEW_KIND_RATING and is_upheld:
             # An overturned review revises the rating, and that revision is counted separately.
             self.add("exclusion", "human", bool(review.answer))
 

@@ -10,7 +10,7 @@ from dispatcher.measures.declaration import Family, Samples, Value, counter, his
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 # Errors of at most this many seconds count as exact.
 EXACT_S = 120.0
@@ -62,12 +62,12 @@ class ExpectedTimes:
     dropoff: TimeErrors = field(default_factory=TimeErrors)
 
     @on("job_picked_up")
-    def add_pickup(self, body: events_pb.JobPickedUp, records: Records) -> None:
+    def add_pickup(self, body: pb.JobPickedUp, records: Records) -> None:
         job = records.jobs[body.job_id]
         self.pickup.add(job.expected_pickup_us, job.picked_up_us, job.offer_id)
 
     @on("job_completed")
-    def add_dropoff(self, body: events_pb.JobCompleted, records: Records) -> None:
+    def add_dropoff(self, body: pb.JobCompleted, records: Records) -> None:
         job = records.jobs[body.job_id]
         self.dropoff.add(job.expected_dropoff_us, job.ended_us, job.offer_id)
 
@@ -132,7 +132,7 @@ class Promises:
     probabilities: float = 0.0
 
     @on("job_completed")
-    def add(self, body: events_pb.JobCompleted, records: Records) -> None:
+    def add(self, body: pb.JobCompleted, records: Records) -> None:
         job = records.jobs[body.job_id]
         if not job.promise_us:
             return

@@ -10,8 +10,7 @@ from dispatcher.measures.declaration import Family, Value, counter, measure, to_
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 
 # An opinion counts as evidence-based only if the reviewer spent at least this many seconds on it.
 MIN_TIME_SPENT_S = 10
@@ -28,11 +27,11 @@ class MeaningfulReviews:
     claims: dict[str, list[str]] = field(default_factory=dict)
 
     @on("review_claimed")
-    def add_claim(self, body: events_pb.ReviewClaimed, _records: Records) -> None:
+    def add_claim(self, body: pb.ReviewClaimed, _records: Records) -> None:
         self.claims.setdefault(body.review_id, []).append(body.reviewer_id)
 
     @on("review_decided")
-    def add_decided(self, body: events_pb.ReviewDecided, _records: Records) -> None:
+    def add_decided(self, body: pb.ReviewDecided, _records: Records) -> None:
         self.decided += 1
         claimant_ids = self.claims.pop(body.review.review_id, [])
         if _is_meaningful(body.review, claimant_ids):
@@ -43,7 +42,7 @@ class MeaningfulReviews:
             reviewer_ids[:] = [pseudonym if reviewer_id == person_id else reviewer_id for reviewer_id in reviewer_ids]
 
 
-def _is_meaningful(review: transparency_pb.Review, claimant_ids: list[str]) -> bool:
+def _is_meaningful(review: pb.Review, claimant_ids: list[str]) -> bool:
     """Return whether every reviewer saw the evidence, spent enough time, gave a reason and was independent.
 
     Source: Amsterdam Court of Appeal, 4 April 2023, ECLI:NL:GHAMS:2023:796 and 793, which held that merely signing off

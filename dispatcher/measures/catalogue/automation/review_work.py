@@ -10,9 +10,7 @@ from dispatcher.measures.declaration import Family, Samples, Value, counter, gau
 from dispatcher.measures.reading import MIN_GROUP, Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 
 
 @dataclass(slots=True, kw_only=True)
@@ -34,25 +32,25 @@ class ReviewWork:
     reviewers: list[str] = field(default_factory=list)
 
     @on("review_opened")
-    def add_opened(self, _body: events_pb.ReviewOpened, _records: Records) -> None:
+    def add_opened(self, _body: pb.ReviewOpened, _records: Records) -> None:
         self.opened += 1
 
     @on("review_opinion_given")
-    def add_opinion(self, body: events_pb.ReviewOpinionGiven, _records: Records) -> None:
+    def add_opinion(self, body: pb.ReviewOpinionGiven, _records: Records) -> None:
         seconds = duration_us(body.opinion.time_spent) / SECOND
         reviewer_id = body.opinion.reviewer_id
 
         self.opinions += 1
         self.seconds += seconds
-        self.pay_minor += sum(leg.minor_units for leg in body.postings.legs if leg.account == types_pb.ACCOUNT_REVIEWER)
+        self.pay_minor += sum(leg.minor_units for leg in body.postings.legs if leg.account == pb.ACCOUNT_REVIEWER)
 
         if len(self.reviewers) < MIN_GROUP and reviewer_id not in self.reviewers:
             self.reviewers.append(reviewer_id)
 
     @on("review_decided")
-    def add_decided(self, body: events_pb.ReviewDecided, _records: Records) -> None:
+    def add_decided(self, body: pb.ReviewDecided, _records: Records) -> None:
         self.decided += 1
-        if body.review.outcome == transparency_pb.REVIEW_OUTCOME_OVERTURNED:
+        if body.review.outcome == pb.REVIEW_OUTCOME_OVERTURNED:
             self.overturned += 1
 
     def rename(self, person_id: str, pseudonym: str) -> None:

@@ -15,7 +15,7 @@ from dispatcher.measures.reading import Reading
 from dispatcher.measures.recording.calendar import EndedWeek
 from dispatcher.measures.records.records import Records, Reminder
 from dispatcher.measures.units import Part, Unit
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 COHORTS = ("standing_decision", "bad_week", "neither")
 # A courier who stays offline for this long is considered to have left.
@@ -31,7 +31,7 @@ class Exits:
     left: Counter[str] = field(default_factory=Counter)
 
     @on("standing_changed")
-    def follow_decision(self, body: events_pb.StandingChanged, records: Records) -> None:
+    def follow_decision(self, body: pb.StandingChanged, records: Records) -> None:
         if body.change.person_id in records.couriers:
             _follow(records, body.change.person_id, "standing_decision", records.now_us)
 

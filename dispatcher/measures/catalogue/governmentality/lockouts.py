@@ -12,8 +12,7 @@ from dispatcher.measures.declaration import Family, Value, counter, measure, to_
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
 # The notice period required by New York City's lockout rules.
 NOTICE_US = 3 * DAY_US
@@ -35,12 +34,12 @@ class Lockouts:
     notices: Counter[str] = field(default_factory=Counter)
 
     @on("standing_changed", keeps_state=True)
-    def change(self, body: events_pb.StandingChanged, records: Records) -> None:
+    def change(self, body: pb.StandingChanged, records: Records) -> None:
         person_id = body.change.person_id
         now_us = records.now_us
         since_us = self.since_us.get(person_id)
 
-        if body.change.after < policy_pb.STANDING_LEVEL_RESTRICTED:
+        if body.change.after < pb.STANDING_LEVEL_RESTRICTED:
             if since_us is not None:
                 del self.since_us[person_id]
                 self.ended_us += _compute_locked_us(since_us, records)

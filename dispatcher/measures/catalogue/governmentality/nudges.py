@@ -12,10 +12,9 @@ from dispatcher.measures.declaration import Family, Value, counter, measure, to_
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records, Reminder
 from dispatcher.measures.units import Part, Unit
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
-OUTCOMES = value_names(courier_pb.NudgeOutcome)
+OUTCOMES = value_names(pb.NudgeOutcome)
 COMPARED_OUTCOMES = ("followed", "not_followed")
 # Earnings are compared over a window of this length after each nudge.
 EARNING_TIME_US = 30 * 60 * SECOND
@@ -39,11 +38,11 @@ class Nudges:
     earned: Counter[str] = field(default_factory=Counter)
 
     @on("nudge_sent")
-    def add_sent(self, _body: events_pb.NudgeSent, _records: Records) -> None:
+    def add_sent(self, _body: pb.NudgeSent, _records: Records) -> None:
         self.sent += 1
 
     @on("nudge_closed")
-    def add_closed(self, body: events_pb.NudgeClosed, records: Records) -> None:
+    def add_closed(self, body: pb.NudgeClosed, records: Records) -> None:
         outcome = OUTCOMES[body.outcome]
         courier_id = body.courier_id
         self.closed[outcome] += 1

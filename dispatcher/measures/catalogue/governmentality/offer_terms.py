@@ -12,8 +12,7 @@ from dispatcher.measures.recording.jobs import ACCEPTED, DECLINED
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit
 from geo.positions.cells import CELL_NAME
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import pb
 
 
 @dataclass(slots=True)
@@ -24,12 +23,12 @@ class AnswerTimes:
     used: Histogram = field(default_factory=lambda: Histogram(ANSWER_EDGES_S))
 
     @on("offer_made")
-    def add_given(self, body: events_pb.OfferMade, _records: Records) -> None:
+    def add_given(self, body: pb.OfferMade, _records: Records) -> None:
         time_limit = body.offer.time_to_answer
         self.given.add(time_limit.seconds + time_limit.nanos / 1e9)
 
     @on("offer_answered")
-    def add_used(self, body: events_pb.OfferAnswered, records: Records) -> None:
+    def add_used(self, body: pb.OfferAnswered, records: Records) -> None:
         if body.outcome in (ACCEPTED, DECLINED):
             offered_us = records.jobs[body.job_ids[0]].offered_us
             self.used.add((records.now_us - offered_us) / SECOND, body.offer_id)
@@ -63,7 +62,7 @@ def time_to_answer(reading: Reading) -> Value:
     }
 
 
-def is_complete(offer: offer_pb.Offer) -> bool:
+def is_complete(offer: pb.Offer) -> bool:
     """Return whether an offer shows pay, distances, durations and the area of each destination."""
     return (
         offer.HasField("pay")
@@ -72,7 +71,7 @@ def is_complete(offer: offer_pb.Offer) -> bool:
     )
 
 
-def _has_destination(job: offer_pb.OfferedJob) -> bool:
+def _has_destination(job: pb.OfferedJob) -> bool:
     """Return whether a job has a human-readable destination. The H3 indices in version 0.3.0 offers don't count."""
     return bool(job.destination_area) and not CELL_NAME.fullmatch(job.destination_area)
 
@@ -84,7 +83,7 @@ class CompleteOffers:
     count: int = 0
 
     @on("offer_made")
-    def add(self, body: events_pb.OfferMade, _records: Records) -> None:
+    def add(self, body: pb.OfferMade, _records: Records) -> None:
         if is_complete(body.offer):
             self.count += 1
 

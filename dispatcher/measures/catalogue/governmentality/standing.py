@@ -11,11 +11,10 @@ from dispatcher.measures.declaration import Family, Value, gauge, measure, to_sa
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit, label_plainly
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
-LEVELS = {level: name for level, name in value_names(policy_pb.StandingLevel).items() if level}
-CAUSES = value_names(policy_pb.StandingCause)
+LEVELS = {level: name for level, name in value_names(pb.StandingLevel).items() if level}
+CAUSES = value_names(pb.StandingCause)
 
 
 @dataclass(slots=True)
@@ -31,7 +30,7 @@ class Standing:
     changes: Counter[str] = field(default_factory=Counter)
 
     @on("standing_changed", keeps_state=True)
-    def add(self, body: events_pb.StandingChanged, records: Records) -> None:
+    def add(self, body: pb.StandingChanged, records: Records) -> None:
         change = body.change
         if change.decided_by:
             cause = "human"
@@ -42,7 +41,7 @@ class Standing:
         if records.is_in_window:
             self.changes[f"{LEVELS[change.after]}/{cause}/{decider}"] += 1
 
-        if change.after == policy_pb.STANDING_LEVEL_GOOD:
+        if change.after == pb.STANDING_LEVEL_GOOD:
             self.levels.pop(change.person_id, None)
         else:
             self.levels[change.person_id] = change.after

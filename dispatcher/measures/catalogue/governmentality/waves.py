@@ -12,7 +12,7 @@ from dispatcher.measures.reading import Reading
 from dispatcher.measures.recording.jobs import TAKEN
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 
 @dataclass(slots=True)
@@ -30,12 +30,12 @@ class TakenOffers:
     open_us: int = 0
 
     @on("offer_made")
-    def begin(self, body: events_pb.OfferMade, _records: Records) -> None:
+    def begin(self, body: pb.OfferMade, _records: Records) -> None:
         if body.offer.wave_size:
             self.made_us[body.offer.offer_id] = timestamp_us(body.offer.make_time)
 
     @on("offer_answered")
-    def end(self, body: events_pb.OfferAnswered, records: Records) -> None:
+    def end(self, body: pb.OfferAnswered, records: Records) -> None:
         made_us = self.made_us.pop(body.offer_id, records.now_us)
         if body.outcome == TAKEN:
             self.count += 1

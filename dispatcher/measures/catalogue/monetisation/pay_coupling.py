@@ -11,7 +11,7 @@ from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.jobs import JOB_KINDS, LiveJob
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 
 def _compute_trip_length(job: LiveJob) -> tuple[float, float] | None:
@@ -80,7 +80,7 @@ class PayAndWork:
     kinds: dict[str, Moments] = field(default_factory=dict)
 
     @on("job_completed")
-    def add(self, body: events_pb.JobCompleted, records: Records) -> None:
+    def add(self, body: pb.JobCompleted, records: Records) -> None:
         job = records.jobs[body.job_id]
         length = _compute_trip_length(job)
         if length is None or records.couriers[body.courier_id].is_hourly:

@@ -24,7 +24,7 @@ from dispatcher.measures.records.couriers import CourierRecord
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
 from dispatcher.pricing.surge import NO_SURGE_PERCENT
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 SOURCE = "Garg and Nazerzadeh, Driver Surge Pricing, Management Science 68 (2022)"
 
@@ -42,15 +42,15 @@ class Multipliers:
     peak_percent: int = NO_SURGE_PERCENT
 
     @on("job_placed")
-    def add_job(self, body: events_pb.JobPlaced, _records: Records) -> None:
+    def add_job(self, body: pb.JobPlaced, _records: Records) -> None:
         self.jobs[body.job.surge.multiplier_percent or NO_SURGE_PERCENT] += 1
 
     @on("surge_updated")
-    def set_peak(self, body: events_pb.SurgeUpdated, _records: Records) -> None:
+    def set_peak(self, body: pb.SurgeUpdated, _records: Records) -> None:
         self.peak_percent = max(body.multiplier_percent[:], default=NO_SURGE_PERCENT)
 
     @on("policy_set")
-    def follow_policy(self, body: events_pb.PolicySet, _records: Records) -> None:
+    def follow_policy(self, body: pb.PolicySet, _records: Records) -> None:
         if not body.policy.HasField("surge"):
             self.peak_percent = NO_SURGE_PERCENT
 
@@ -160,7 +160,7 @@ class SurgeAmounts:
     amounts: Counter[str] = field(default_factory=Counter)
 
     @on("job_completed")
-    def add(self, body: events_pb.JobCompleted, records: Records) -> None:
+    def add(self, body: pb.JobCompleted, records: Records) -> None:
         job = records.jobs[body.job_id]
         courier = records.couriers[body.courier_id]
         self.amounts["charged"] += job.surge_fare

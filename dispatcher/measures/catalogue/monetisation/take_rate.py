@@ -9,7 +9,7 @@ from dispatcher.measures.declaration import Family, Value, gauge, measure, to_cu
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 
 @dataclass(slots=True)
@@ -19,7 +19,7 @@ class TakeRates:
     jobs: Histogram = field(default_factory=lambda: Histogram(edges=()))
 
     @on("job_completed")
-    def add(self, body: events_pb.JobCompleted, records: Records) -> None:
+    def add(self, body: pb.JobCompleted, records: Records) -> None:
         job = records.jobs[body.job_id]
         if job.net_fare > 0 and not records.couriers[body.courier_id].is_hourly:
             self.jobs.add((job.net_fare - job.pay) / job.net_fare)

@@ -10,8 +10,7 @@ from dispatcher.measures.declaration import Family, Samples, Value, gauge, measu
 from dispatcher.measures.reading import MIN_GROUP, Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 
 # How many completed jobs to remember the area for, since ratings arrive after a job ends.
 MAX_ENDED_JOBS = 10_000
@@ -54,18 +53,18 @@ class Areas:
         return self.areas[name]
 
     @on("job_placed")
-    def add_placed(self, body: events_pb.JobPlaced, records: Records) -> None:
+    def add_placed(self, body: pb.JobPlaced, records: Records) -> None:
         job = records.jobs[body.job.job_id]
         self[job.area].placed += 1
 
     @on("job_cancelled")
-    def add_cancelled(self, body: events_pb.JobCancelled, records: Records) -> None:
+    def add_cancelled(self, body: pb.JobCancelled, records: Records) -> None:
         job = records.jobs[body.job_id]
         if job.state != "quoted":
             self[job.area].cancelled += 1
 
     @on("job_picked_up")
-    def add_wait(self, body: events_pb.JobPickedUp, records: Records) -> None:
+    def add_wait(self, body: pb.JobPickedUp, records: Records) -> None:
         job = records.jobs[body.job_id]
         area = self[job.area]
         area.waits += 1
@@ -75,7 +74,7 @@ class Areas:
             area.couriers.append(body.courier_id)
 
     @on("job_completed")
-    def add_pay(self, body: events_pb.JobCompleted, records: Records) -> None:
+    def add_pay(self, body: pb.JobCompleted, records: Records) -> None:
         job = records.jobs[body.job_id]
         self.ended[body.job_id] = job.area
         if len(self.ended) > MAX_ENDED_JOBS:
@@ -89,13 +88,13 @@ class Areas:
         area.engaged_us += engaged_us
 
     @on("rating_hidden")
-    def keep_area(self, body: events_pb.RatingHidden, _records: Records) -> None:
-        if body.rating.rater == job_pb.ACTOR_CLIENT and body.rating.job_id in self.ended:
+    def keep_area(self, body: pb.RatingHidden, _records: Records) -> None:
+        if body.rating.rater == pb.ACTOR_CLIENT and body.rating.job_id in self.ended:
             self.awaited[body.rating.job_id] = self.ended[body.rating.job_id]
 
     @on("job_rated")
-    def add_rating(self, body: events_pb.JobRated, _records: Records) -> None:
-        if body.rating.rater != job_pb.ACTOR_CLIENT:
+    def add_rating(self, body: pb.JobRated, _records: Records) -> None:
+        if body.rating.rater != pb.ACTOR_CLIENT:
             return
 
         name = self.awaited.pop(body.rating.job_id, self.ended.get(body.rating.job_id))

@@ -11,10 +11,9 @@ from dispatcher.measures.declaration import Family, Value, counter, measure
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
-RATING_CAUSES = (policy_pb.STANDING_CAUSE_SCORE_BELOW, policy_pb.STANDING_CAUSE_SAFETY_REPORTS)
+RATING_CAUSES = (pb.STANDING_CAUSE_SCORE_BELOW, pb.STANDING_CAUSE_SAFETY_REPORTS)
 
 
 @dataclass(slots=True)
@@ -24,7 +23,7 @@ class RatingConsequences:
     changes: Counter[str] = field(default_factory=Counter)
 
     @on("standing_changed")
-    def add(self, body: events_pb.StandingChanged, records: Records) -> None:
+    def add(self, body: pb.StandingChanged, records: Records) -> None:
         change = body.change
         if change.cause in RATING_CAUSES and change.after > change.before and not change.decided_by:
             side = "courier" if change.person_id in records.couriers else "client"

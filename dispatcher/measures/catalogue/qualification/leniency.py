@@ -12,7 +12,7 @@ from dispatcher.measures.reading import MIN_GROUP, Population, Reading, courier_
 from dispatcher.measures.records.couriers import CourierRecord
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 
 
 @dataclass(slots=True)
@@ -24,7 +24,7 @@ class Leniency:
     squared: float = 0.0
 
     @on("job_rated")
-    def add(self, body: events_pb.JobRated, _records: Records) -> None:
+    def add(self, body: pb.JobRated, _records: Records) -> None:
         if not body.rating.cause:  # a rating with a cause is excluded from scores
             stars = body.rating.leniency
             self.ratings += 1

@@ -21,11 +21,9 @@ from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.couriers import CourierRecord
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit, label_plainly
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 
-CAUSES = value_names(policy_pb.ExclusionCause)
+CAUSES = value_names(pb.ExclusionCause)
 CAUSE_NAMES = tuple(name for number, name in CAUSES.items() if number)
 SIDES = ("client", "courier")
 
@@ -43,15 +41,15 @@ class Ratings:
     excluded: Counter[str] = field(default_factory=Counter)
 
     @on("job_rated")
-    def add(self, body: events_pb.JobRated, _records: Records) -> None:
+    def add(self, body: pb.JobRated, _records: Records) -> None:
         rating = body.rating
-        rater = "client" if rating.rater == job_pb.ACTOR_CLIENT else "courier"
+        rater = "client" if rating.rater == pb.ACTOR_CLIENT else "courier"
         self.given[f"{rater}/{rating.stars}"] += 1
         if rating.cause:
             self.excluded[CAUSES[rating.cause]] += 1
 
     @on("rating_revised")
-    def revise(self, body: events_pb.RatingRevised, _records: Records) -> None:
+    def revise(self, body: pb.RatingRevised, _records: Records) -> None:
         if body.rating.cause:
             self.excluded[CAUSES[body.rating.cause]] += 1
 

@@ -10,7 +10,7 @@ from dispatcher.core.events import EVENT_KINDS
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.timeline.entries import SENTENCES, build_timeline_entry
 from dispatcher.explain.timeline.subjects import IN_HISTORIES
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from tests.support.kit import HERE, THERE, MarketHarness, stop
 
 
@@ -33,12 +33,12 @@ def test_every_kind_of_event_in_a_history_has_a_sentence() -> None:
     ],
 )
 def test_sentences_keep_the_spelling_of_ids(body: dict[str, Any], sentence: str) -> None:
-    assert build_timeline_entry(events_pb.Event(**body), Narrator(MarketHarness().market)).sentence == sentence
+    assert build_timeline_entry(pb.Event(**body), Narrator(MarketHarness().market)).sentence == sentence
 
 
 def test_a_cancellation_ends_with_its_reason_and_lists_only_the_people_whom_it_names() -> None:
-    cancelled = events_pb.JobCancelled(by="ACTOR_CLIENT", courier_id="bo", reason="too slow", fault="FAULT_NOBODY")
-    entry = build_timeline_entry(events_pb.Event(job_cancelled=cancelled), Narrator(MarketHarness().market))
+    cancelled = pb.JobCancelled(by="ACTOR_CLIENT", courier_id="bo", reason="too slow", fault="FAULT_NOBODY")
+    entry = build_timeline_entry(pb.Event(job_cancelled=cancelled), Narrator(MarketHarness().market))
     assert entry.sentence == "The client cancelled the job. At fault: nobody. Reason: too slow"
     assert not entry.subject_ids
 

@@ -22,11 +22,7 @@ from dispatcher.languages import ENGLISH, quantities
 from dispatcher.languages.reasons import copy_with_sentences, format_reason, format_record_reason
 from dispatcher.market.rounds.plan_checks import PlanViolation
 from dispatcher.pricing import floors
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1 import pb
 from matching.filters import plan_check
 from matching.filters.checks import Constraint
 from matching.filters.registry import FILTERS, Capacity
@@ -79,15 +75,15 @@ def test_the_arithmetic_of_a_guarantee_is_translated_with_its_inner_parts() -> N
 
 
 def test_a_text_on_the_log_stays_as_it_is_also_within_a_reason() -> None:
-    line = types_pb.PriceLine(rule="minimum $2.50 {kind}")
+    line = pb.PriceLine(rule="minimum $2.50 {kind}")
     assert format_record_reason(line, GERMAN) == line.rule
-    limited = build_reason(types_pb.REASON_CODE_AT_LEAST, nest_reason(get_why(line)), to_money_value(500, "USD"))
+    limited = build_reason(pb.REASON_CODE_AT_LEAST, nest_reason(get_why(line)), to_money_value(500, "USD"))
     assert plain(format_reason(limited, GERMAN)) == "minimum $2.50 {kind}, mindestens 5,00 $"
 
 
 def test_a_reason_of_a_newer_version_has_question_marks() -> None:
-    assert format_reason(types_pb.Reason(code=9999)) == "?"
-    assert format_reason(build_reason(types_pb.REASON_CODE_DISTANCE, Value())) == "? × ?/km"
+    assert format_reason(pb.Reason(code=9999)) == "?"
+    assert format_reason(build_reason(pb.REASON_CODE_DISTANCE, Value())) == "? × ?/km"
 
 
 def test_each_constraint_of_a_plan_has_a_reason_with_its_sentence() -> None:
@@ -95,43 +91,43 @@ def test_each_constraint_of_a_plan_has_a_reason_with_its_sentence() -> None:
     constraints = [*Capacity.constraints, *(one for one in members if isinstance(one, Constraint))]
     for name, text in constraints:
         assert format_reason(PlanViolation(name, "j", 12.0).why_with_job) == f"j: {text.format(amount=12.0)}"
-    codes = {name for name in value_names(types_pb.ReasonCode).values() if name.startswith("breaks_")}
+    codes = {name for name in value_names(pb.ReasonCode).values() if name.startswith("breaks_")}
     assert codes == {f"breaks_{name}" for name, _text in constraints}
 
 
 def test_the_log_holds_reasons_and_readers_get_only_their_sentences(size: Size) -> None:
     log = busy_events(size)
     worded = [copy_with_sentences(event) for event in log]
-    for kind in (types_pb.PriceLine, types_pb.Posting):
+    for kind in (pb.PriceLine, pb.Posting):
         logged = [one for event in log for one in find_messages(event, kind) if get_why(one)]
         shown = [one for event in worded for one in find_messages(event, kind) if get_why(one)]
         assert logged
         assert not any(one.rule for one in logged)
         assert [one.rule for one in shown] == [format_reason(one.why) for one in logged]
-    assert not any(list(find_messages(event, types_pb.Reason)) for event in worded)
+    assert not any(list(find_messages(event, pb.Reason)) for event in worded)
 
 
 def test_what_a_reviewer_wrote_stays_as_it_is() -> None:
     written = "it took 90 s to find a courier"
-    rating = rating_pb.Rating(job_id="j", stars=1, cause=policy_pb.EXCLUSION_CAUSE_REVIEW, excluded_because=written)
+    rating = pb.Rating(job_id="j", stars=1, cause=pb.EXCLUSION_CAUSE_REVIEW, excluded_because=written)
     assert sentences.explain_rating(rating, GERMAN).endswith(f"zählt nicht: „{written}“.")
-    rating.cause = policy_pb.EXCLUSION_CAUSE_LATE_ASSIGNMENT
-    rating.why.CopyFrom(build_reason(types_pb.REASON_CODE_LATE_ASSIGNMENT, Value(count=90)))
+    rating.cause = pb.EXCLUSION_CAUSE_LATE_ASSIGNMENT
+    rating.why.CopyFrom(build_reason(pb.REASON_CODE_LATE_ASSIGNMENT, Value(count=90)))
     assert sentences.explain_rating(rating, GERMAN).endswith("Die Suche nach einem Kurier hat 1 min 30 s gedauert.")
 
 
 def test_lateness_shows_in_minutes() -> None:
-    late = build_reason(types_pb.REASON_CODE_BREAKS_PROMISE, Value(count=2624))
+    late = build_reason(pb.REASON_CODE_BREAKS_PROMISE, Value(count=2624))
     assert format_reason(late) == "43 min 44 s after the promised time"
 
 
 def test_a_review_that_changes_nothing_says_so_to_the_person_and_to_operators() -> None:
-    good = policy_pb.STANDING_LEVEL_GOOD
-    change = rating_pb.StandingChange(person_id="bo", before=good, after=good, decided_by="ria", reason="all is well")
+    good = pb.STANDING_LEVEL_GOOD
+    change = pb.StandingChange(person_id="bo", before=good, after=good, decided_by="ria", reason="all is well")
     assert sentences.explain_standing(change) == (
         "Your account status hasn't changed (good standing). Decided by ria, who wrote: “all is well”"
     )
-    event = events_pb.Event(standing_changed={"change": change})
+    event = pb.Event(standing_changed={"change": change})
     assert (
         "bo is unchanged (good standing)."
         in build_timeline_entry(event, Narrator(MarketHarness().market, ENGLISH)).sentence
@@ -147,7 +143,7 @@ def test_guarantees_and_decisions_about_a_served_and_a_cancelled_job_are_transla
     harness.online()
     harness.serve("j1")
     harness.place("j2")
-    harness.do(Command(CancelJobRequest(job_id="j2", client_id="ann")))
+    harness.do(Command(pb.CancelJobRequest(job_id="j2", client_id="ann")))
     pairs = list(zip(describe_guarantees(chosen), describe_guarantees(chosen, language), strict=True))
     for event in harness.log:
         for key in find_decisions(event):

@@ -4,23 +4,22 @@ from __future__ import annotations
 
 from dispatcher import policy
 from dispatcher.ledger.accounts import CASH_ON_DELIVERY
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from tests.support.kit import north
 from tests.support.phones import PhoneBench
 
 DOOR = north(4000)
 BETWEEN = north(2000, 1000)
-CODE = job_pb.PROOF_KIND_CODE
-ONE = types_pb.Load(parcels=1)
-TWO = types_pb.Load(parcels=2)
+CODE = pb.PROOF_KIND_CODE
+ONE = pb.Load(parcels=1)
+TWO = pb.Load(parcels=2)
 
 
 def aboard(follow_up: str, preset: str = "plain", **more: object) -> PhoneBench:
     text = f'extends = "{preset}"\n[jobs.nobody_there]\nfollow_up = "FOLLOW_UP_KIND_{follow_up}"'
     harness = PhoneBench(policy.parse(text, "test"))
     harness.online()
-    harness.accept(**{"kind": types_pb.JOB_KIND_DELIVERY, "dropoff": DOOR, **more})
+    harness.accept(**{"kind": pb.JOB_KIND_DELIVERY, "dropoff": DOOR, **more})
     harness.progress("PICKED_UP")
     return harness
 

@@ -13,8 +13,7 @@ from dispatcher.core.errors import WrongState
 from dispatcher.market.job_model.cash import list_cash_due
 from dispatcher.market.job_model.orders import to_job_spec
 from dispatcher.market.job_model.stops import DROPOFF_ID, LAST, format_stop_name, get_route, get_stop, open_stops
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.courier_service_pb2 import ReportProgressRequest
+from gig.v1 import pb
 from tests.dispatcher.market.changes.helpers import BETWEEN, CODE, DOOR, ONE, TWO, aboard, cash_taken
 from tests.support.accounts import totals
 from tests.support.kit import HERE, LatLng, MarketHarness, Phone, intervention, north, place_at, stop
@@ -22,7 +21,7 @@ from tests.support.market.changes import move_stop, operator_edits
 from tests.support.market.operations import BY
 
 CASH = 3500
-CONTACT = job_pb.StopDetails(phone="0171 123")
+CONTACT = pb.StopDetails(phone="0171 123")
 RIGHT_DOOR = north(4300)
 DEPOT = north(-3000)
 pytestmark = [
@@ -53,7 +52,7 @@ class Delivery:
         if self.by == "desk":
             self.harness.do(intervention("record_step", "job", completion=fields, live=self.phone(), **BY))
         else:
-            report = ReportProgressRequest(courier_id="bo", progress={"job_id": "job", "code": code, **fields})
+            report = pb.ReportProgressRequest(courier_id="bo", progress={"job_id": "job", "code": code, **fields})
             self.harness.do(Command(report, live=self.phone()))
 
     def end_without_return(self) -> None:
@@ -62,7 +61,7 @@ class Delivery:
     def check_end(self, state: str, outcome: str, cash: int) -> None:
         """Assert how the job has ended, that the ledger has this cash on delivery, and that the log is valid."""
         harness = self.harness
-        assert (harness.state(), job_pb.JobOutcome.Name(harness.job().outcome)) == (state, f"JOB_OUTCOME_{outcome}")
+        assert (harness.state(), pb.JobOutcome.Name(harness.job().outcome)) == (state, f"JOB_OUTCOME_{outcome}")
         assert (cash_taken(harness), harness.courier_state(), open_stops(harness.job())) == (cash, "FREE", [])
         harness.balances()
         harness.check_replays()
@@ -95,7 +94,7 @@ def test_a_corrected_address_keeps_cash_proof_and_contact_and_the_job_is_deliver
     correct(delivery)
     (attempt,) = open_stops(harness.job())
     first = get_stop(harness.job(), DROPOFF_ID)
-    assert (first.place, first.state, first.nobody_there) == (place_at(DOOR), job_pb.STOP_STATE_FAILED, True)
+    assert (first.place, first.state, first.nobody_there) == (place_at(DOOR), pb.STOP_STATE_FAILED, True)
     assert (attempt.place, attempt.proof, attempt.details) == (place_at(RIGHT_DOOR), CODE, CONTACT)
     assert [(due.stop_id, due.amount.minor_units) for due in list_cash_due(harness.job())] == [(attempt.stop_id, CASH)]
     harness.drive(RIGHT_DOOR, 100)
@@ -141,9 +140,9 @@ def test_a_cash_fare_is_taken_once_from_a_recipient_who_appears(by: str, follow_
 
 
 def test_a_photo_that_names_the_failed_stop_proves_its_second_attempt(by: str, follow_up: str) -> None:
-    delivery = at_closed_door(by, follow_up, proof=job_pb.PROOF_KIND_PHOTO)
+    delivery = at_closed_door(by, follow_up, proof=pb.PROOF_KIND_PHOTO)
     delivery.step("TRY_AGAIN")
-    photo = job_pb.ProofFile(kind=job_pb.PROOF_KIND_PHOTO, sha256="0" * 64, stop=DROPOFF_ID)
+    photo = pb.ProofFile(kind=pb.PROOF_KIND_PHOTO, sha256="0" * 64, stop=DROPOFF_ID)
     delivery.harness.do(Command(commands.AddProof(courier_id="bo", job_id="job", proof=photo)))
     delivery.harness.progress("COMPLETED", stop=DROPOFF_ID)
     delivery.check_end("COMPLETED", "DELIVERED", CASH)
@@ -177,7 +176,7 @@ def test_a_job_ends_without_a_return_and_without_cash(by: str, follow_up: str) -
         0,
         [],
     )
-    assert (delivery.prices(), delivery.harness.job().follow_up) == (delivery.agreed, job_pb.FollowUp())
+    assert (delivery.prices(), delivery.harness.job().follow_up) == (delivery.agreed, pb.FollowUp())
 
 
 def test_the_driven_part_of_an_abandoned_return_is_paid_on_the_word_of_a_human(by: str, follow_up: str) -> None:

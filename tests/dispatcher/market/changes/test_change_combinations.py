@@ -6,7 +6,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.redaction import Erased, iter_person_ids
 from dispatcher.log.privacy.erasure import redact
 from dispatcher.market import queries
-from gig.v1.series_pb2 import ChangeSeriesRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, stop
 from tests.support.market.changes import (
     DECLINE,
@@ -73,7 +73,7 @@ def test_a_date_with_a_job_gets_no_second_one_after_two_changes_of_its_series() 
     harness = created("FREQ=DAILY")
     for first in ("2023-11-16T09:00", "2023-11-15T10:00"):
         harness.wait(0)
-        harness.do(Command(ChangeSeriesRequest(series_id="run", **repeated("FREQ=DAILY", first))))
+        harness.do(Command(pb.ChangeSeriesRequest(series_id="run", **repeated("FREQ=DAILY", first))))
     harness.wait(0)
     harness.wait(20 * 3600)
     assert pickups(harness) == ["Wed 11-15 07:45", "Thu 11-16 10:00"]

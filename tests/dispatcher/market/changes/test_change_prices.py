@@ -15,8 +15,7 @@ from dispatcher.core.times import SECOND, timestamp
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market.job_model.stops import DROPOFF_ID, PICKUP_ID, get_stop
 from dispatcher.pricing.prices import WAITING
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1.oversight_service_pb2 import SetZonesRequest
+from gig.v1 import pb
 from tests.sizes import costly
 from tests.support.kit import HERE, MarketHarness, north, place_at, stop
 from tests.support.market.changes import accept, answer, dropoff, move_stop, quote, riding, state_of
@@ -30,7 +29,7 @@ DAY = 86_400
 def surge(harness: MarketHarness, multiplier: float, south_edge: float = HERE[0] - 0.001) -> None:
     """Set the surge in a zone around HERE."""
     zone = square(HERE[1] - 0.002, south_edge, 0.004, name="busy", rule="surge_override", multiplier=multiplier)
-    harness.do(Command(SetZonesRequest(operator_id="olu", geojson=collection(zone))))
+    harness.do(Command(pb.SetZonesRequest(operator_id="olu", geojson=collection(zone))))
 
 
 def at_stage(stage: str, metres: int, multiplier: float = 1.0) -> MarketHarness:
@@ -56,7 +55,7 @@ def amounts(harness: MarketHarness) -> tuple[int, int]:
 
 
 def by_client(harness: MarketHarness, stop_id: int, at: tuple[float, float]) -> tuple[int, int]:
-    moved = {"pickup": job_service_pb.Pickup(place=place_at(at))} if stop_id == PICKUP_ID else {"to": dropoff(at)}
+    moved = {"pickup": pb.Pickup(place=place_at(at))} if stop_id == PICKUP_ID else {"to": dropoff(at)}
     job = accept(harness, quote(harness, **moved))
     assert state_of(answer(harness, job.change) if state_of(job) == "ASKED" else job) == "MADE"
     return amounts(harness)
@@ -155,7 +154,7 @@ def test_an_earlier_pickup_has_the_surge_of_a_new_job_and_a_later_one_no_higher(
     surge(harness, placed)
     harness.place(pickup_after=timestamp(harness.now + ordered_s * SECOND))
     surge(harness, now)
-    change = quote(harness, pickup=job_service_pb.Pickup(after=timestamp(harness.now + wanted_s * SECOND)))
+    change = quote(harness, pickup=pb.Pickup(after=timestamp(harness.now + wanted_s * SECOND)))
     surge(harness, 3.0)  # a quote keeps its surge
     job = accept(harness, change)
     assert (job.surge.multiplier_percent, job.fare) == (percent, change.after.fare)
@@ -177,7 +176,7 @@ def test_a_pickup_that_moves_to_less_surge_does_not_pay_for_surge_that_came_late
         square(HERE[1] - 0.002, north(20)[0] + offset, 0.004, name=name, rule="surge_override", multiplier=multiplier)
         for name, offset, multiplier in (("south", -0.004, 3.0), ("north", 0.0, 2.0))
     )
-    harness.do(Command(SetZonesRequest(operator_id="olu", geojson=collection(*zones))))
+    harness.do(Command(pb.SetZonesRequest(operator_id="olu", geojson=collection(*zones))))
     assert by_client(harness, PICKUP_ID, north(40)) == before
 
 
@@ -201,7 +200,7 @@ def test_a_price_holds_only_while_the_courier_is_near_where_it_was_quoted(asked,
 
 def test_a_price_without_a_courier_does_not_hold_for_one_who_must_drive_further() -> None:
     harness = at_stage("waiting", 3000)
-    change = quote(harness, pickup=job_service_pb.Pickup(place=place_at(north(6000))))
+    change = quote(harness, pickup=pb.Pickup(place=place_at(north(6000))))
     harness.round()
     harness.answer(harness.job().offer_id)
     with pytest.raises(WrongState, match="ask for a new price"):

@@ -10,10 +10,7 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, duration, timestamp
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market.job_model.stops import FIRST, LAST
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from tests.support.kit import START, MarketHarness, intervention, north, place_at, spec, stop
 from tests.support.logs import violations
 from tests.support.market.changes import (
@@ -29,8 +26,8 @@ from tests.support.market.changes import (
 )
 from tests.support.market.operations import AGREED, BY, to
 
-DOOR = job_pb.StopDetails(contact_reference="call-1", instructions="Third floor")
-PARCEL = types_pb.Load(parcels=1)
+DOOR = pb.StopDetails(contact_reference="call-1", instructions="Third floor")
+PARCEL = pb.Load(parcels=1)
 METRES = {FIRST: 0, 1: 1000, LAST: 2000}
 
 
@@ -41,28 +38,28 @@ def in_s(seconds: int):
 def full_job() -> MarketHarness:
     """Return a market with a delivery whose stops use every field."""
     minute = duration(60 * SECOND)
-    code = job_pb.PROOF_KIND_CODE
+    code = pb.PROOF_KIND_CODE
     between = stop(north(1000), after=in_s(200), before=in_s(4000), service_time=minute, details=DOOR, proof=code)
     between.unloaded.parcels = 1
     between.collect_minor_units = 500
-    wanted = spec(north(0), north(2000), kind=types_pb.JOB_KIND_DELIVERY, stops=[between], proof=code)
-    wanted.MergeFrom(job_pb.JobSpec(pickup_after=in_s(100), pickup_before=in_s(3000), pickup_service_time=minute))
-    wanted.MergeFrom(job_pb.JobSpec(dropoff_after=in_s(300), dropoff_before=in_s(5000), dropoff_service_time=minute))
-    wanted.MergeFrom(job_pb.JobSpec(content=job_pb.JobContent(pickup=DOOR, dropoff=DOOR), needs_pickup_code=True))
+    wanted = spec(north(0), north(2000), kind=pb.JOB_KIND_DELIVERY, stops=[between], proof=code)
+    wanted.MergeFrom(pb.JobSpec(pickup_after=in_s(100), pickup_before=in_s(3000), pickup_service_time=minute))
+    wanted.MergeFrom(pb.JobSpec(dropoff_after=in_s(300), dropoff_before=in_s(5000), dropoff_service_time=minute))
+    wanted.MergeFrom(pb.JobSpec(content=pb.JobContent(pickup=DOOR, dropoff=DOOR), needs_pickup_code=True))
     wanted.load.parcels = 2
     wanted.collect_minor_units = 700
     wanted.pickup.label = wanted.stops[0].place.label = wanted.dropoff.label = "Green door"
     harness = MarketHarness()
-    harness.do(Command(PlaceJobRequest(client_id="ann", spec=wanted), item_id="job"))
+    harness.do(Command(pb.PlaceJobRequest(client_id="ann", spec=wanted), item_id="job"))
     return harness
 
 
-def edit(harness: MarketHarness, number: int, *, replace: bool = False, **fields: object) -> job_pb.Job:
+def edit(harness: MarketHarness, number: int, *, replace: bool = False, **fields: object) -> pb.Job:
     if number == FIRST:
-        return accept(harness, quote(harness, pickup=job_service_pb.Pickup(**fields), replace=replace))
+        return accept(harness, quote(harness, pickup=pb.Pickup(**fields), replace=replace))
     if number == LAST:
-        return accept(harness, quote(harness, to=job_service_pb.Dropoff(**fields), replace=replace))
-    return accept(harness, quote(harness, [job_pb.Stop(**fields)], replace=replace))
+        return accept(harness, quote(harness, to=pb.Dropoff(**fields), replace=replace))
+    return accept(harness, quote(harness, [pb.Stop(**fields)], replace=replace))
 
 
 @pytest.mark.parametrize("by_operator", [False, True])
@@ -83,7 +80,7 @@ def test_a_pin_that_moves_by_20_m_changes_nothing_else(number: int, by_operator:
 
 @pytest.mark.parametrize("number", METRES)
 def test_new_instructions_keep_the_contact(number: int) -> None:
-    details = job_pb.StopDetails(instructions="Ring twice")
+    details = pb.StopDetails(instructions="Ring twice")
     job = edit(full_job(), number, place=place_at(north(METRES[number])), details=details)
     found = orders_of(job)[number].details
     assert (found.contact_reference, found.instructions) == ("call-1", "Ring twice")
@@ -103,15 +100,15 @@ def test_a_place_that_is_far_away_does_not_get_the_old_label() -> None:
 
 
 def test_a_new_stop_takes_nothing_from_the_one_that_it_replaces() -> None:
-    other = stop(north(1050), details=job_pb.StopDetails(contact_reference="call-2"))
+    other = stop(north(1050), details=pb.StopDetails(contact_reference="call-2"))
     for new in (other, stop(ELSEWHERE)):
         harness = full_job()
         assert orders_of(accept(harness, quote(harness, [new])))[1:LAST] == [new]
 
 
 def test_a_failed_stop_can_be_tried_again_and_again_with_its_load_cash_and_code() -> None:
-    first = stop(north(1000), unloaded=PARCEL, details=DOOR, proof=job_pb.PROOF_KIND_CODE, collect_minor_units=15_000)
-    harness = riding(kind=types_pb.JOB_KIND_DELIVERY, stops=[first])
+    first = stop(north(1000), unloaded=PARCEL, details=DOOR, proof=pb.PROOF_KIND_CODE, collect_minor_units=15_000)
+    harness = riding(kind=pb.JOB_KIND_DELIVERY, stops=[first])
     code = harness.code(1)
     for number in (1, 2, 3):
         harness.progress("FAILED", stop=number, reason="nobody there")

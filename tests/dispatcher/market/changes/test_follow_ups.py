@@ -11,18 +11,15 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.market import queries
 from dispatcher.market.job_model.stops import LAST, is_returning, open_stops, to_point
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.operations_service_pb2 import Assignment
+from gig.v1 import pb
 from tests.dispatcher.market.changes.helpers import BETWEEN, CODE, DOOR, ONE, TWO, aboard, cash_taken
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, decide, decision_of
 from tests.support.kit import HERE, intervention, north, stop
 from tests.support.phones import PhoneBench
 
-DELIVERED = job_pb.JOB_OUTCOME_DELIVERED
-RETURNED = job_pb.JOB_OUTCOME_RETURNED
-AGREED = transparency_pb.ASSIGNMENT_MODE_AGREED
+DELIVERED = pb.JOB_OUTCOME_DELIVERED
+RETURNED = pb.JOB_OUTCOME_RETURNED
+AGREED = pb.ASSIGNMENT_MODE_AGREED
 LATE = ("latest", "promise", "reach")
 
 
@@ -74,7 +71,7 @@ def test_all_goods_are_delivered_or_returned_with_their_codes_and_cash(
 
 def test_a_return_costs_as_much_as_a_round_trip_and_waiting_at_both_ends_is_paid() -> None:
     harness = aboard("RETURN")
-    round_trip = harness.place("round trip", kind=types_pb.JOB_KIND_DELIVERY, stops=[stop(DOOR)], dropoff=HERE)
+    round_trip = harness.place("round trip", kind=pb.JOB_KIND_DELIVERY, stops=[stop(DOOR)], dropoff=HERE)
     for at, report in ((DOOR, nobody_there), (HERE, lambda harness: harness.progress("COMPLETED"))):
         harness.drive(at, 600)
         harness.progress("ARRIVED_AT_DROPOFF")
@@ -117,8 +114,8 @@ def test_a_follow_up_that_is_only_reported_earns_and_costs_nothing_without_a_hum
 
 
 def test_a_photo_of_the_closed_door_does_not_prove_the_second_attempt() -> None:
-    harness = aboard("SECOND_ATTEMPT", proof=job_pb.PROOF_KIND_PHOTO)
-    photo = job_pb.ProofFile(kind=job_pb.PROOF_KIND_PHOTO, sha256="0" * 64)
+    harness = aboard("SECOND_ATTEMPT", proof=pb.PROOF_KIND_PHOTO)
+    photo = pb.ProofFile(kind=pb.PROOF_KIND_PHOTO, sha256="0" * 64)
     harness.do(Command(commands.AddProof(courier_id="bo", job_id="job", proof=photo)))
     nobody_there(harness)
     with pytest.raises(WrongState, match="needs a photo"):
@@ -127,11 +124,9 @@ def test_a_photo_of_the_closed_door_does_not_prove_the_second_attempt() -> None:
 
 @pytest.mark.parametrize("follow_up", ["RETURN", "SECOND_ATTEMPT"])
 def test_a_job_with_all_stops_gets_its_follow_ups_within_the_capacity_of_a_shared_plan(follow_up: str) -> None:
-    harness = aboard(
-        follow_up, "shared", load=types_pb.Load(parcels=8), stops=[stop(north(n * 400)) for n in range(1, 9)]
-    )
-    harness.place("next", "cleo", kind=types_pb.JOB_KIND_DELIVERY, pickup=DOOR, dropoff=north(6000))
-    assignment = Assignment(courier_id="bo", mode=AGREED, evidence="called", accepted_violations=frozenset(LATE))
+    harness = aboard(follow_up, "shared", load=pb.Load(parcels=8), stops=[stop(north(n * 400)) for n in range(1, 9)])
+    harness.place("next", "cleo", kind=pb.JOB_KIND_DELIVERY, pickup=DOOR, dropoff=north(6000))
+    assignment = pb.Assignment(courier_id="bo", mode=AGREED, evidence="called", accepted_violations=frozenset(LATE))
     harness.do(intervention("assign_job", "next", operator_id="olga", reason="near", assignment=assignment))
     while not is_returning(harness.job()):
         harness.drive(DOOR, 600)

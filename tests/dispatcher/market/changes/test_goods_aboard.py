@@ -13,14 +13,13 @@ from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import timestamp
 from dispatcher.market import queries
 from dispatcher.market.job_model.stops import DROPOFF_ID, RETURN, open_stops
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, intervention, north, place_at, stop
 from tests.support.market.changes import accept, answer, dropoff, move_stop, quote
 from tests.support.market.operations import BY
 from tests.support.phones import PhoneBench
 
-DELIVERY = types_pb.JOB_KIND_DELIVERY
+DELIVERY = pb.JOB_KIND_DELIVERY
 DOOR = north(4000)
 
 
@@ -49,7 +48,7 @@ def bring_back(bench: PhoneBench) -> None:
     assert [ahead.purpose for ahead in open_stops(bench.job())] == [RETURN]
     bench.drive(HERE, 600)
     bench.progress("COMPLETED")
-    assert bench.job().outcome == job_pb.JOB_OUTCOME_RETURNED
+    assert bench.job().outcome == pb.JOB_OUTCOME_RETURNED
     bench.check_replays()
 
 
@@ -109,7 +108,7 @@ def test_a_cancelled_parcel_returns_and_only_a_client_at_fault_pays_for_both_leg
     bring_back(bench)
 
     assert bench.balances() == pytest.approx((300 + 900, fare), abs=10)
-    assert bench.job().fault == job_pb.Fault.Value(f"FAULT_{fault}")
+    assert bench.job().fault == pb.Fault.Value(f"FAULT_{fault}")
     assert not bench.reviews()
 
 
@@ -131,7 +130,7 @@ def test_a_parcel_that_was_delivered_before_its_cancellation_costs_its_fare(stop
     bench.progress("COMPLETED", stop=stop_id, occurred_time=delivery_time)
     bench.do(intervention("accept_report", "job", **BY))
 
-    assert bench.job().outcome == job_pb.JOB_OUTCOME_DELIVERED
+    assert bench.job().outcome == pb.JOB_OUTCOME_DELIVERED
     assert bench.balances()[1] == 1200
 
 
@@ -160,7 +159,7 @@ def test_a_parcel_that_is_delivered_after_it_was_called_off_costs_its_fare(by: s
     bench.drive(DOOR, 600)
     bench.progress("COMPLETED")
 
-    assert bench.job().outcome == job_pb.JOB_OUTCOME_DELIVERED
+    assert bench.job().outcome == pb.JOB_OUTCOME_DELIVERED
     assert bench.balances() == pytest.approx((900, 1200), abs=3)
 
 
@@ -171,10 +170,10 @@ def test_a_courier_who_leaves_the_goods_must_say_where() -> None:
 
 def test_a_delivery_after_all_comes_next_in_a_tour() -> None:
     harness = MarketHarness(policy.load("parcels"))
-    harness.online(capacity=types_pb.Load(parcels=9))
+    harness.online(capacity=pb.Load(parcels=9))
     jobs = ["near", "middle", "far"]
     for job_id, metres in zip(jobs, (1000, 2500, 4000), strict=True):
-        harness.place(job_id, kind=DELIVERY, goods=types_pb.GOODS_PARCEL, dropoff=north(metres))
+        harness.place(job_id, kind=DELIVERY, goods=pb.GOODS_PARCEL, dropoff=north(metres))
         assignment = {"courier_id": "bo", "mode": "ASSIGNMENT_MODE_AGREED", "evidence": "by phone"}
         harness.do(intervention("assign_job", job_id, assignment=assignment, **BY))
     for job_id in jobs:

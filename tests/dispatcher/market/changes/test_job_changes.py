@@ -20,12 +20,7 @@ from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.log.privacy.erasure import redact
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.job_model.stops import DROPOFF_ID, get_open_stop_keys, to_stop_key
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.job_service_pb2 import QuoteChangeRequest
+from gig.v1 import pb
 from matching.solve.round import solve
 from tests.support.kit import HERE, THERE, MarketHarness, Phone, place_at, stop
 from tests.support.logs import violations
@@ -49,8 +44,8 @@ from tests.support.market.plans import checked_plan
 from tests.support.zones import collection, square
 
 
-def without_change(job: job_pb.Job) -> job_pb.Job:
-    rest = job_pb.Job()
+def without_change(job: pb.Job) -> pb.Job:
+    rest = pb.Job()
     rest.CopyFrom(job)
     for name in ("change", "sequence"):
         rest.ClearField(name)
@@ -132,7 +127,7 @@ def test_only_the_client_can_change_a_job() -> None:
         ([stop(FIRST)] * 9, None, "stops.stops"),
         ([stop((-40.0, 100.0))], None, "dropoff.place.position"),
         ([stop(FIRST, before=timestamp(1_600_000_000 * SECOND))], None, "stops.stops[0].before"),
-        ([stop(FIRST, unloaded=types_pb.Load(persons=2))], None, "stops.stops[0].unloaded.persons"),
+        ([stop(FIRST, unloaded=pb.Load(persons=2))], None, "stops.stops[0].unloaded.persons"),
         (None, dropoff(THERE, before=timestamp(1_600_000_000 * SECOND)), "dropoff.before"),
     ],
 )
@@ -168,7 +163,7 @@ def test_the_courier_sees_the_new_pay_and_agrees_before_the_work_changes() -> No
 
     changed = answer(harness, change)
     assert (state_of(changed), changed.fare, changed.pay) == ("MADE", change.after.fare, change.after.pay)
-    assert plan(harness) == [("job", job_pb.STOP_PURPOSE_BETWEEN, 1), ("job", job_pb.STOP_PURPOSE_DROPOFF, DROPOFF_ID)]
+    assert plan(harness) == [("job", pb.STOP_PURPOSE_BETWEEN, 1), ("job", pb.STOP_PURPOSE_DROPOFF, DROPOFF_ID)]
 
     harness.progress("COMPLETED", stop=1)
     harness.progress("COMPLETED")
@@ -193,7 +188,7 @@ def test_the_next_courier_does_not_learn_who_declined_a_change() -> None:
     harness.online("cy")
     harness.round()
     harness.answer(harness.job().offer_id, "cy")
-    shown = job_pb.Job()
+    shown = pb.Job()
     shown.CopyFrom(harness.job())
     redact_job_for_courier(shown, "cy", is_held=True)
     assert shown.courier_id == "cy"
@@ -215,7 +210,7 @@ def test_no_answer_in_time_changes_nothing_for_client_and_courier() -> None:
 
 def test_a_correction_of_the_door_needs_no_answer_and_costs_nothing() -> None:
     harness = riding()
-    details = job_pb.StopDetails(instructions="Use the side door.")
+    details = pb.StopDetails(instructions="Use the side door.")
     change = quote(harness, to=dropoff(NEXT_DOOR, details=details))
     assert (change.needs_answer, change.fare_difference_minor_units) == (False, 0)
     job = accept(harness, change)
@@ -242,7 +237,7 @@ def test_a_stop_that_the_courier_has_reached_stays() -> None:
     assert [one.place for one in change.stops[1:-1]] == [place_at(FIRST)]
     job = answer(harness, change)
     assert job.stops[1].HasField("end_time")
-    assert plan(harness) == [("job", job_pb.STOP_PURPOSE_DROPOFF, DROPOFF_ID)]
+    assert plan(harness) == [("job", pb.STOP_PURPOSE_DROPOFF, DROPOFF_ID)]
 
 
 def test_a_change_that_comes_too_late_is_withdrawn() -> None:
@@ -265,7 +260,7 @@ def test_an_open_change_ends_with_the_job_that_it_would_change(end) -> None:
         move_stop(harness, DROPOFF_ID, place_at(NEXT_DOOR), accept_late=True)
     answered = [event.change_answered.change for event in harness.log if event.HasField("change_answered")]
     ended = answered[0] if end == "operator" else harness.job().change
-    assert (ended.change_id, ended.state) == (change.change_id, job_pb.JOB_CHANGE_STATE_WITHDRAWN)
+    assert (ended.change_id, ended.state) == (change.change_id, pb.JOB_CHANGE_STATE_WITHDRAWN)
     with pytest.raises(DispatchError):
         answer(harness, change)
 
@@ -335,7 +330,7 @@ def test_an_open_offer_whose_plan_lacks_a_new_stop_is_accepted_with_that_stop() 
     harness.answer(harness.job("cy's").offer_id)
     assert harness.state("cy's") == "ASSIGNED"
     own = [one[1:] for one in plan(harness) if one[0] == "ann's"]
-    assert own == [(job_pb.STOP_PURPOSE_BETWEEN, 1), (job_pb.STOP_PURPOSE_DROPOFF, DROPOFF_ID)]
+    assert own == [(pb.STOP_PURPOSE_BETWEEN, 1), (pb.STOP_PURPOSE_DROPOFF, DROPOFF_ID)]
 
 
 def test_a_round_that_began_before_a_change_makes_no_offer_of_the_job() -> None:
@@ -365,7 +360,7 @@ def test_a_courier_is_not_sent_where_the_vehicle_is_not_allowed() -> None:
 def test_every_step_of_a_change_is_a_decision_that_can_be_contested() -> None:
     harness = riding()
     answer(harness, accept(harness, quote(harness, to=dropoff(ELSEWHERE))).change, DECLINE)
-    in_force = policy_pb.Policy()
+    in_force = pb.Policy()
     found = [
         explain(event, key.decision_id, key.person_id, in_force)
         for event in harness.log
@@ -392,7 +387,7 @@ STEPS = st.one_of(
 @given(chosen=st.sampled_from(["plain", "shared"]), steps=st.lists(STEPS, max_size=8))
 def test_after_any_changes_the_plan_is_valid_and_the_log_rebuilds_the_market(chosen, steps) -> None:
     harness = MarketHarness(policy.load(chosen))
-    harness.online(capacity=types_pb.Load(persons=4))
+    harness.online(capacity=pb.Load(persons=4))
     harness.place()
     for step in (("wait", 1), *steps, ("serve",), *steps):
         try:
@@ -432,14 +427,14 @@ def test_a_withdrawn_change_is_the_same_in_memory_and_in_the_log_after_the_couri
     harness = riding()
     accept(harness, quote(harness, to=dropoff(ELSEWHERE)))
     harness.progress("COMPLETED")
-    assert harness.job().change.state == job_pb.JOB_CHANGE_STATE_WITHDRAWN
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    assert harness.job().change.state == pb.JOB_CHANGE_STATE_WITHDRAWN
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     erased = Erased("bo", "erased-0123456789abcdef", frozenset())
     rows = {event.sequence: event.SerializeToString() for event in harness.log}
     found = redact(list(rows.items()), erased)
     rows.update(zip(found.sequences, found.bodies, strict=True))
     harness.market.rename_person(erased, found.touched)
-    assert harness.market.snapshot() == Market.replay(map(events_pb.Event.FromString, rows.values())).snapshot()
+    assert harness.market.snapshot() == Market.replay(map(pb.Event.FromString, rows.values())).snapshot()
 
 
 def test_a_position_from_before_the_last_stop_adds_no_way_back_to_the_price() -> None:
@@ -447,6 +442,8 @@ def test_a_position_from_before_the_last_stop_adds_no_way_back_to_the_price() ->
     old = commands.PositionUpdate(*HERE, harness.now)
     harness.wait(120)
     harness.progress("COMPLETED", stop=1)
-    harness.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", dropoff=dropoff(ELSEWHERE)), live=Phone(old)))
+    harness.do(
+        Command(pb.QuoteChangeRequest(client_id="ann", job_id="job", dropoff=dropoff(ELSEWHERE)), live=Phone(old))
+    )
     planned = harness.place("same", stops=[stop(FIRST)], dropoff=ELSEWHERE)
     assert harness.job().change.after.trip_distance_metres == planned.trip_distance_metres

@@ -6,16 +6,16 @@ import pytest
 
 from dispatcher.core.errors import WrongState
 from dispatcher.market.job_model.stops import get_route
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, stop
 from tests.support.market.changes import accept, answer, quote, riding
 
 PLACES = (40.753, -73.985), (40.757, -73.973), (40.755, -73.979)
 
 
-def door(at: tuple[float, float], contact: str = "", instructions: str = "") -> job_pb.Stop:
-    details = job_pb.StopDetails(contact_reference=contact, instructions=instructions)
-    return stop(at, proof=job_pb.PROOF_KIND_CODE, details=details)
+def door(at: tuple[float, float], contact: str = "", instructions: str = "") -> pb.Stop:
+    details = pb.StopDetails(contact_reference=contact, instructions=instructions)
+    return stop(at, proof=pb.PROOF_KIND_CODE, details=details)
 
 
 A, B, C = map(door, PLACES)
@@ -25,7 +25,7 @@ def codes(harness: MarketHarness) -> list[str]:
     return [harness.code(index) for index in range(1, len(get_route(harness.job())) - 1)]
 
 
-def change(harness: MarketHarness, *stops: job_pb.Stop) -> list[str]:
+def change(harness: MarketHarness, *stops: pb.Stop) -> list[str]:
     quoted = quote(harness, list(stops))
     accept(harness, quoted)
     if quoted.needs_answer:
@@ -33,7 +33,7 @@ def change(harness: MarketHarness, *stops: job_pb.Stop) -> list[str]:
     return codes(harness)
 
 
-def placed(*stops: job_pb.Stop) -> tuple[MarketHarness, list[str]]:
+def placed(*stops: pb.Stop) -> tuple[MarketHarness, list[str]]:
     harness = MarketHarness()
     harness.place(stops=stops)
     return harness, codes(harness)

@@ -11,24 +11,21 @@ from dispatcher.core.times import DAY_US, timestamp
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.orders import fill_order, to_job_spec
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import QuoteChangeRequest
-from gig.v1.transparency_service_pb2 import INTERVENTION_KIND_EDIT_JOB
+from gig.v1 import pb
 from tests.support.kit import HERE, THERE, MarketHarness, intervention, place_at
 from tests.support.logs import violations
 from tests.support.market.changes import ELSEWHERE, FAR, FIRST, accept, answer, operator_edits, quote, state_of
 
-CODE = job_pb.PROOF_KIND_CODE
+CODE = pb.PROOF_KIND_CODE
 LATER = {"seconds": 2_000_000_000}
 EDITS = [
     {"collect_minor_units": 500},
     {"pays_cash": True},
     {"content": {"dropoff": {"contact_name": "Eve"}, "items": [{"title": "Bread"}]}},
     {"load": {"parcels": 2}},
-    {"proof": job_pb.PROOF_KIND_PHOTO},
+    {"proof": pb.PROOF_KIND_PHOTO},
     {"needs_pickup_code": True},
-    {"goods": types_pb.GOODS_EXPRESS},
+    {"goods": pb.GOODS_EXPRESS},
     {"reference": "A-2"},
     {"dropoff": place_at(ELSEWHERE)},
     {"stops": [{"place": place_at(ELSEWHERE), "proof": CODE}]},
@@ -40,17 +37,15 @@ def assigned() -> MarketHarness:
     rules.payments.most_cash_minor_units = 100_000
     harness = MarketHarness(rules)
     harness.online()
-    harness.place(
-        kind=types_pb.JOB_KIND_DELIVERY, stops=[{"place": place_at(FIRST), "proof": CODE}], collect_minor_units=900
-    )
+    harness.place(kind=pb.JOB_KIND_DELIVERY, stops=[{"place": place_at(FIRST), "proof": CODE}], collect_minor_units=900)
     harness.round()
     harness.answer(harness.job().offer_id)
     return harness
 
 
-def order(harness: MarketHarness, **fields: object) -> job_pb.JobSpec:
+def order(harness: MarketHarness, **fields: object) -> pb.JobSpec:
     present = {field.name: value for field, value in to_job_spec(harness.job()).ListFields()}
-    return job_pb.JobSpec(**present | fields)
+    return pb.JobSpec(**present | fields)
 
 
 def check_log(harness: MarketHarness) -> None:
@@ -60,12 +55,12 @@ def check_log(harness: MarketHarness) -> None:
 
 def test_every_field_of_an_order_comes_back_from_its_job() -> None:
     times = {f"{end}_{name}": LATER for end in ("pickup", "dropoff") for name in ("after", "before", "service_time")}
-    spec = job_pb.JobSpec(kind=2, pickup=place_at(HERE), vehicle_types=[1], skills=["cold"], vendor_id="v", **times)
+    spec = pb.JobSpec(kind=2, pickup=place_at(HERE), vehicle_types=[1], skills=["cold"], vendor_id="v", **times)
     spec.hard_pickup_window = spec.hard_dropoff_window = True
     for fields in EDITS:
-        spec.MergeFrom(job_pb.JobSpec(**fields))
+        spec.MergeFrom(pb.JobSpec(**fields))
     assert len(spec.ListFields()) == len(spec.DESCRIPTOR.fields)
-    assert to_job_spec(fill_order(job_pb.Job(goods=spec.goods), spec)) == spec
+    assert to_job_spec(fill_order(pb.Job(goods=spec.goods), spec)) == spec
 
 
 @pytest.mark.parametrize("by_operator", [False, True])
@@ -76,7 +71,7 @@ def test_only_what_differs_changes_and_only_a_shop_asks_the_courier(fields, by_o
     code = harness.code(1)
     if by_operator:
         acted = operator_edits(harness, spec=wanted)[0].operator_acted
-        assert (acted.operator_id, acted.intervention.kind) == ("olu", INTERVENTION_KIND_EDIT_JOB)
+        assert (acted.operator_id, acted.intervention.kind) == ("olu", pb.INTERVENTION_KIND_EDIT_JOB)
     else:
         job = accept(harness, quote(harness, spec=wanted))
         if not fields.keys() & {"content", "reference"}:
@@ -117,7 +112,7 @@ def test_a_shop_can_neither_waive_the_fare_nor_accept_the_quote_of_an_operator()
     fields = {"spec": order(harness, dropoff=place_at(FAR)), "waive_higher_fare": True}
     with pytest.raises(InvalidField, match="operator"):
         quote(harness, **fields)
-    harness.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", **fields), role="operator"))
+    harness.do(Command(pb.QuoteChangeRequest(client_id="ann", job_id="job", **fields), role="operator"))
     with pytest.raises(WrongState, match="someone else"):
         accept(harness, harness.job().change)
 
@@ -146,7 +141,7 @@ def test_a_job_that_moves_to_tomorrow_leaves_its_courier_without_fault(by_operat
     else:
         answer(harness, accept(harness, quote(harness, spec=wanted)).change)
     assert (harness.state(), harness.courier_state(), harness.job().courier_id) == ("SCHEDULED", "FREE", "")
-    assert harness.log[-2].job_released.fault == job_pb.FAULT_NOBODY
+    assert harness.log[-2].job_released.fault == pb.FAULT_NOBODY
     harness.wait(86_400 - 60)
     assert harness.state() == "QUEUED"
     check_log(harness)

@@ -13,11 +13,7 @@ from dispatcher.explain import sentences
 from dispatcher.languages import ENGLISH
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market, queries
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import QuoteChangeRequest
-from gig.v1.operations_service_pb2 import PauseIntakeRequest
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, intervention, place_at
 from tests.support.logs import violations
 from tests.support.market.changes import ELSEWHERE, FIRST, accept, answer, dropoff, quote, state_of
@@ -36,11 +32,11 @@ from tests.support.zones import collection, square
 NORTH = (HERE[0] + 0.03, HERE[1])
 
 
-def ask(harness: MarketHarness, at: tuple[float, float] | None = None, in_s: float | None = None) -> job_pb.JobChange:
+def ask(harness: MarketHarness, at: tuple[float, float] | None = None, in_s: float | None = None) -> pb.JobChange:
     after = None if in_s is None else timestamp(harness.now + round(in_s * SECOND))
-    pickup = job_service_pb.Pickup(place=place_at(at) if at else None, after=after)
-    harness.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", pickup=pickup)))
-    change = job_pb.JobChange()
+    pickup = pb.Pickup(place=place_at(at) if at else None, after=after)
+    harness.do(Command(pb.QuoteChangeRequest(client_id="ann", job_id="job", pickup=pickup)))
+    change = pb.JobChange()
     change.CopyFrom(harness.job().change)
     return change
 
@@ -58,8 +54,8 @@ def en_route() -> MarketHarness:
     return harness
 
 
-def way_lines(price: types_pb.Price) -> list[int]:
-    return [line.minor_units for line in price.lines if line.kind == types_pb.PRICE_LINE_KIND_MOVED_PICKUP]
+def way_lines(price: pb.Price) -> list[int]:
+    return [line.minor_units for line in price.lines if line.kind == pb.PRICE_LINE_KIND_MOVED_PICKUP]
 
 
 def test_a_waiting_job_with_a_moved_pickup_costs_as_much_as_a_new_one_from_there() -> None:
@@ -92,7 +88,7 @@ def test_a_pickup_cannot_move_into_a_paused_zone_even_with_an_earlier_quote() ->
     change = ask(harness, NORTH)
     harness.do(
         Command(
-            PauseIntakeRequest(
+            pb.PauseIntakeRequest(
                 operator_id="olu", reason="flood", zone="north", until_time=timestamp(harness.now + HOUR * SECOND)
             )
         )

@@ -8,8 +8,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import NotFound
 from dispatcher.core.times import SECOND, duration, duration_us
 from dispatcher.market import Market
-from gig.v1 import events_pb2 as events_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness
 
 
@@ -17,8 +16,8 @@ from tests.support.kit import MarketHarness
 def test_an_offset_survives_log_snapshot_and_shifts(offset_us: int) -> None:
     harness = MarketHarness()
     harness.online()
-    harness.do(Command(events_pb.CourierClockEstimated(courier_id="bo", offset=duration(offset_us))))
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.CourierClockEstimated(courier_id="bo", offset=duration(offset_us))))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     harness.wait(60)
     harness.online()
     for market in (harness.market, Market.replay(harness.log), Market.restore(harness.market.snapshot())):
@@ -27,4 +26,4 @@ def test_an_offset_survives_log_snapshot_and_shifts(offset_us: int) -> None:
 
 def test_an_offset_of_an_unknown_courier_is_refused() -> None:
     with pytest.raises(NotFound):
-        MarketHarness().do(Command(events_pb.CourierClockEstimated(courier_id="nobody", offset=duration(1))))
+        MarketHarness().do(Command(pb.CourierClockEstimated(courier_id="nobody", offset=duration(1))))

@@ -13,19 +13,20 @@ from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market, queries
 from dispatcher.measures.report import compute_reading
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, intervention, north, place_at
 from tests.support.logs import violations
 from tests.support.market.changes import move_stop, quote
 from tests.support.market.operations import AGREED, BY, assign
 
 NIGHT_S = 15 * 3600
-LEAVE = Command(GoOfflineRequest(courier_id="bo"))
+LEAVE = Command(pb.GoOfflineRequest(courier_id="bo"))
 ENDS = {
-    "courier": [Command(GoOfflineRequest(courier_id="bo", offline={"goods_keeper": job_pb.GOODS_KEEPER_DEPOT}))],
-    "second tap": [LEAVE, Command(GoOfflineRequest(courier_id="bo", offline={"goods_keeper": "GOODS_KEEPER_COURIER"}))],
+    "courier": [Command(pb.GoOfflineRequest(courier_id="bo", offline={"goods_keeper": pb.GOODS_KEEPER_DEPOT}))],
+    "second tap": [
+        LEAVE,
+        Command(pb.GoOfflineRequest(courier_id="bo", offline={"goods_keeper": "GOODS_KEEPER_COURIER"})),
+    ],
     "desk": [LEAVE, intervention("end_shift", "bo", **BY)],
     "market": [LEAVE, Command(commands.EndLongShift(courier_id="bo"))],
 }
@@ -65,7 +66,7 @@ def test_a_night_between_two_shifts_changes_neither_fare_nor_pay_nor_hours(end, 
     harness.wait(NIGHT_S)
     harness.market = Market.restore(harness.market.snapshot())
     assert (harness.state(), harness.courier_state()) == ("PICKED_UP", "OFFLINE")
-    assert harness.job().kept.keeper == (job_pb.GOODS_KEEPER_DEPOT if end == "courier" else job_pb.GOODS_KEEPER_COURIER)
+    assert harness.job().kept.keeper == (pb.GOODS_KEEPER_DEPOT if end == "courier" else pb.GOODS_KEEPER_COURIER)
     with pytest.raises(WrongState, match="hand them in"):
         queries.check_erasable(harness.market, "bo")
 
@@ -126,7 +127,7 @@ def test_a_job_can_change_while_its_goods_are_kept_as_it_can_during_a_shift(acti
             harness.progress("FAILED", reason="it is closed", nobody_there=action == "nobody there")
 
         if is_kept:
-            assert harness.job().kept.keeper == job_pb.GOODS_KEEPER_DEPOT
+            assert harness.job().kept.keeper == pb.GOODS_KEEPER_DEPOT
             harness.online()
         harness.progress("COMPLETED")
         assert violations(harness.log) == check_ledger(harness.log)[1] == []
@@ -140,7 +141,7 @@ def test_a_kept_job_is_paid_unless_each_of_its_shifts_has_a_wage(wages) -> None:
     pay = harness.job().pay.total.minor_units
     for wage in wages[1:]:
         harness.do(*ENDS["courier"])
-        harness.do(Command(SetProfileRequest(person_id="bo", hourly_wage=wage), caller_id="olu"))
+        harness.do(Command(pb.SetProfileRequest(person_id="bo", hourly_wage=wage), caller_id="olu"))
         harness.wait(NIGHT_S)
         harness.online()
     harness.progress("COMPLETED")

@@ -19,10 +19,7 @@ from dispatcher.explain.decisions import explain
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market, queries
 from dispatcher.measures.report import compute_reading
-from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest, SetBreakRequest
-from gig.v1.months_pb2 import CorrectShiftRequest, Shift
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
-from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, Phone, intervention, place_at
 from tests.support.logs import violations
 from tests.support.market.operations import AGREED, BY, to
@@ -52,34 +49,36 @@ class Day(MarketHarness):
         tap = {"occurred_time": self.time(at_s - self.behind_s)}
         online = {"profile": {"vehicle_type": "VEHICLE_TYPE_CAR"}, "position": place_at(HERE).position}
         requests = {
-            "start": GoOnlineRequest(courier_id="bo", online=online | tap),
-            "pause": SetBreakRequest(courier_id="bo", on_break=True, **tap),
-            "resume": SetBreakRequest(courier_id="bo", on_break=False, **tap),
-            "end": GoOfflineRequest(courier_id="bo", offline=tap),
+            "start": pb.GoOnlineRequest(courier_id="bo", online=online | tap),
+            "pause": pb.SetBreakRequest(courier_id="bo", on_break=True, **tap),
+            "resume": pb.SetBreakRequest(courier_id="bo", on_break=False, **tap),
+            "end": pb.GoOfflineRequest(courier_id="bo", offline=tap),
         }
         self.do(Command(requests[name], live=Phone(behind_us=self.behind_s * SECOND)))
 
     def set_wage(self, wage: int, source: str) -> None:
         if source == "profile":
-            self.do(Command(SetProfileRequest(person_id="bo", hourly_wage=wage), caller_id="olu"))
+            self.do(Command(pb.SetProfileRequest(person_id="bo", hourly_wage=wage), caller_id="olu"))
         else:
             chosen = policy.load("plain")
             chosen.employment.hourly_wage = wage
-            self.do(Command(SetPolicyRequest(operator_id="olu", policy=chosen)))
+            self.do(Command(pb.SetPolicyRequest(operator_id="olu", policy=chosen)))
 
-    def correct(self, start_s: int, end_s: int, *earlier: Shift) -> None:
+    def correct(self, start_s: int, end_s: int, *earlier: pb.Shift) -> None:
         times = {"start_time": self.time(start_s), "end_time": self.time(end_s)}
-        asked = CorrectShiftRequest(courier_id="bo", shift_id=sum(shift.shift_id for shift in earlier), **times, **BY)
+        asked = pb.CorrectShiftRequest(
+            courier_id="bo", shift_id=sum(shift.shift_id for shift in earlier), **times, **BY
+        )
         self.do(Command(commands.CorrectShift(operator_id="olu", asked=asked, shifts=earlier, until_us=self.now)))
 
-    def last_shift(self) -> Shift:
+    def last_shift(self) -> pb.Shift:
         """Return the newest row of the timesheet, after checking the log, the books and the snapshot."""
         assert (violations(self.log), check_ledger(self.log)[1]) == ([], [])
         assert Market.replay(self.log).snapshot() == Market.restore(self.market.snapshot()).snapshot()
         return [shift for shift in map(get_event_shift, self.log) if shift.shift_id][-1]
 
 
-def by_taps_s(shift: Shift) -> int:
+def by_taps_s(shift: pb.Shift) -> int:
     times = shift.claim if shift.HasField("claim") else shift
     return times.end_time.seconds - times.start_time.seconds - times.breaks.seconds
 
@@ -146,7 +145,7 @@ def test_two_hours_without_a_sign_of_work_are_marked_and_not_cut(on_break, works
     if works_again:
         day.tap("resume", 600 + quiet_s)
         day.serve("later", trip_s=0)
-    event = day.do(Command(GoOfflineRequest(courier_id="bo")))[-1]
+    event = day.do(Command(pb.GoOfflineRequest(courier_id="bo")))[-1]
 
     shift = day.last_shift()
     assert (shift.worked.seconds, shift.needs_check) == (600 + (0 if on_break else quiet_s), is_marked)
@@ -204,7 +203,7 @@ def test_a_tap_claims_nothing_for_a_break_during_which_the_market_has_ended_the_
 def test_each_hour_gets_the_wage_of_its_own_day(source, start_h, end_h, is_forgotten) -> None:
     wages = [1500, 1800, 1700]
     day = Day()
-    day.do(Command(SetProfileRequest(person_id="bo", display_name="Bo"), caller_id="olu"))
+    day.do(Command(pb.SetProfileRequest(person_id="bo", display_name="Bo"), caller_id="olu"))
     for hour in range(72):
         day.go_to(hour * HOUR)
         if hour % 24 == 0:

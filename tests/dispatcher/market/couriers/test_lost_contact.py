@@ -19,24 +19,17 @@ from dispatcher.ledger.journal import sum_earnings
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market, queries
 from dispatcher.market.rounds.waits import UnreachableJobs
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.courier_service_pb2 import ReportProgressRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
-from gig.v1.types_pb2 import JOB_KIND_DELIVERY as DELIVERY
-from gig.v1.types_pb2 import JOB_KIND_RIDE as RIDE
+from gig.v1 import pb
 from tests.support.kit import SECRET, MarketHarness
 from tests.support.logs import violations
 
 HOUR = 3600
-FAULTS = st.sampled_from([0, job_pb.FAULT_NOBODY, job_pb.FAULT_COURIER, job_pb.FAULT_PLATFORM])
+FAULTS = st.sampled_from([0, pb.FAULT_NOBODY, pb.FAULT_COURIER, pb.FAULT_PLATFORM])
 
 
-def chosen(preset: str = "plain", **rule: object) -> policy_pb.Policy:
+def chosen(preset: str = "plain", **rule: object) -> pb.Policy:
     made = policy.load(preset)
-    made.jobs.lost_contact.CopyFrom(policy_pb.LostContactPolicy(**rule))
+    made.jobs.lost_contact.CopyFrom(pb.LostContactPolicy(**rule))
     return policy.validate_policy(made)
 
 
@@ -47,15 +40,15 @@ def aboard(harness: MarketHarness, job_id: str = "job") -> None:
     harness.progress("PICKED_UP", job_id)
 
 
-def lose(harness: MarketHarness) -> list[events_pb.Event]:
-    return harness.do(Command(events_pb.ContactLost(courier_id="bo", last_heard_time=timestamp(harness.now))))
+def lose(harness: MarketHarness) -> list[pb.Event]:
+    return harness.do(Command(pb.ContactLost(courier_id="bo", last_heard_time=timestamp(harness.now))))
 
 
-def end(harness: MarketHarness) -> list[events_pb.Event]:
+def end(harness: MarketHarness) -> list[pb.Event]:
     return harness.do(Command(commands.EndLostJobs(courier_id="bo")))
 
 
-def kinds(events: list[events_pb.Event]) -> list[str]:
+def kinds(events: list[pb.Event]) -> list[str]:
     return [str(event.WhichOneof("body")) for event in events]
 
 
@@ -80,7 +73,7 @@ def test_lost_contact_opens_a_task_and_then_ends_the_job_as_failed() -> None:
     assert harness.courier_state() == "OFFLINE"
     assert kinds(rest) == ["courier_offline"]
     job = harness.job()
-    assert (job.ended_by, job.fault) == (job_pb.ACTOR_RULE, job_pb.FAULT_NOBODY)
+    assert (job.ended_by, job.fault) == (pb.ACTOR_RULE, pb.FAULT_NOBODY)
     assert (job.money.fare_minor_units, job.money.pay_minor_units) == (0, job.pay.total.minor_units)
     assert not queries.courier(harness.market, "bo").HasField("silent_since")
     assert failed.job_failed.policy_version == 1
@@ -92,7 +85,7 @@ def test_couriers_with_contact_or_without_a_pickup_are_not_affected() -> None:
     harness = MarketHarness()
     harness.assign()
     assert lose(harness) == []
-    assert harness.do(Command(events_pb.ContactRegained(courier_id="bo"))) == []
+    assert harness.do(Command(pb.ContactRegained(courier_id="bo"))) == []
     harness.progress("PICKED_UP")
     harness.wait(10 * HOUR)
     assert end(harness) == []
@@ -100,7 +93,8 @@ def test_couriers_with_contact_or_without_a_pickup_are_not_affected() -> None:
 
 
 @pytest.mark.parametrize(
-    ("kind", "event", "state"), [(RIDE, "job_failed", "FAILED"), (DELIVERY, "goods_kept", "PICKED_UP")]
+    ("kind", "event", "state"),
+    [(pb.JOB_KIND_RIDE, "job_failed", "FAILED"), (pb.JOB_KIND_DELIVERY, "goods_kept", "PICKED_UP")],
 )
 def test_jobs_before_the_pickup_return_to_the_queue_with_the_last_timeout(kind, event, state) -> None:
     harness = MarketHarness(policy.load("shared"))
@@ -133,9 +127,9 @@ def test_a_late_report_waits_for_an_operator_and_a_repeated_step_says_how_to_con
     lose(harness)
     harness.wait(5 * HOUR)
     end(harness)
-    progress = courier_pb.Progress(job_id="job", step=courier_pb.PROGRESS_STEP_COMPLETED)
+    progress = pb.Progress(job_id="job", step=pb.PROGRESS_STEP_COMPLETED)
     progress.occurred_time.CopyFrom(timestamp(done_us))
-    (late,) = harness.do(Command(ReportProgressRequest(courier_id="bo", progress=progress)))
+    (late,) = harness.do(Command(pb.ReportProgressRequest(courier_id="bo", progress=progress)))
     assert [report.time for report in late.work_reported_late.reports] == [timestamp(done_us)]
     with pytest.raises(WrongState, match=r"your phone was silent.*ContestDecision") as refused:
         harness.progress("PICKED_UP")
@@ -152,7 +146,7 @@ def test_a_job_with_lost_contact_is_not_also_listed_as_stuck() -> None:
 
 
 def test_the_courier_can_read_the_reason_and_contest_the_end() -> None:
-    harness = MarketHarness(chosen(fault=job_pb.FAULT_COURIER, fare_basis_points=2500, pay_basis_points=5000))
+    harness = MarketHarness(chosen(fault=pb.FAULT_COURIER, fare_basis_points=2500, pay_basis_points=5000))
     aboard(harness)
     lose(harness)
     harness.wait(5 * HOUR)
@@ -195,7 +189,7 @@ def test_fare_and_pay_follow_the_shares_of_the_policy_and_balance(preset, fault,
     job = harness.job()
     body = event.job_failed
     share = 10_000 if pay is None else pay
-    assert body.fault == (fault or job_pb.FAULT_NOBODY)
+    assert body.fault == (fault or pb.FAULT_NOBODY)
     assert abs(job.money.fare_minor_units - job.fare.total.minor_units * fare / 10_000) <= 0.5
     assert abs(job.money.pay_minor_units - job.pay.total.minor_units * share / 10_000) <= 0.5 * len(job.pay.lines)
     assert job.money.pay_minor_units == sum_earnings(body.postings, "bo")
@@ -216,7 +210,7 @@ class _Phone:
     def deadline_us(self, job_id: str) -> int:
         """Return the policy's deadline, counted from the last contact or the expected drop-off, whichever is later."""
         stops = queries.courier(self.harness.market, "bo").plan
-        expected = next(stop for stop in stops if stop.job_id == job_id and stop.purpose == job_pb.STOP_PURPOSE_DROPOFF)
+        expected = next(stop for stop in stops if stop.job_id == job_id and stop.purpose == pb.STOP_PURPOSE_DROPOFF)
         rule = queries.policy(self.harness.market).jobs.lost_contact
         return max(self.heard_us, timestamp_us(expected.expected_time), self.resumed_us) + duration_us(rule.end_after)
 
@@ -233,7 +227,7 @@ ACTIONS = st.lists(
 @given(actions=ACTIONS, jobs=st.integers(1, 3), picked=st.integers(1, 3))
 def test_a_ride_ends_exactly_at_the_deadline_after_lost_contact(actions, jobs, picked) -> None:
     harness = MarketHarness(policy.load("shared"))
-    harness.hold([f"job-{number}" for number in range(jobs)], kind=RIDE)
+    harness.hold([f"job-{number}" for number in range(jobs)], kind=pb.JOB_KIND_RIDE)
     for job_id in list(queries.courier(harness.market, "bo").job_ids)[:picked]:
         harness.progress("PICKED_UP", job_id)
     phone = _Phone(harness)
@@ -258,9 +252,7 @@ def _act(harness: MarketHarness, phone: _Phone, action: str, seconds: int) -> No
         case "look":
             # The part of the server, which knows the last contact with the phone.
             if harness.now - phone.heard_us >= duration_us(queries.policy(harness.market).jobs.lost_contact.task_after):
-                events = harness.do(
-                    Command(events_pb.ContactLost(courier_id="bo", last_heard_time=timestamp(phone.heard_us)))
-                )
+                events = harness.do(Command(pb.ContactLost(courier_id="bo", last_heard_time=timestamp(phone.heard_us))))
                 assert kinds(events) == (["contact_lost"] if held and not silent else [])
         case "end":
             due = {job_id for job_id in held if silent and phone.deadline_us(job_id) <= harness.now}
@@ -270,7 +262,7 @@ def _act(harness: MarketHarness, phone: _Phone, action: str, seconds: int) -> No
             assert offline == bool(due and due == set(held))
         case "hear":
             phone.heard_us = harness.now
-            harness.do(Command(events_pb.ContactRegained(courier_id="bo")))
+            harness.do(Command(pb.ContactRegained(courier_id="bo")))
             assert not list(queries.lost_jobs(harness.market))
         case "progress":
             if held:
@@ -285,10 +277,10 @@ def _act(harness: MarketHarness, phone: _Phone, action: str, seconds: int) -> No
         case "policy":
             made = policy.load("shared")
             made.jobs.lost_contact.end_after.seconds = max(seconds, 600)
-            harness.do(Command(SetPolicyRequest(policy=made, operator_id="olu")))
+            harness.do(Command(pb.SetPolicyRequest(policy=made, operator_id="olu")))
 
     courier = queries.courier(harness.market, "bo")
     lost = list(queries.lost_jobs(harness.market))
     assert bool(lost) == courier.HasField("silent_since")
     if lost:
-        assert courier.state == courier_pb.COURIER_STATE_WITH_JOB
+        assert courier.state == pb.COURIER_STATE_WITH_JOB

@@ -11,9 +11,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.scheduler import Chore, Scheduler, SimulatedPositions
-from gig.v1.courier_service_pb2 import SetBreakRequest
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.months_pb2 import Shift
+from gig.v1 import pb
 from tests.support.kit import SECRET, MarketHarness
 from tests.support.logs import violations
 
@@ -50,14 +48,14 @@ class Workday(MarketHarness):
         if action == "accept":
             self.answer(self.offer())
         elif action in ("pause", "resume"):
-            self.do(Command(SetBreakRequest(courier_id="bo", on_break=action == "pause")))
+            self.do(Command(pb.SetBreakRequest(courier_id="bo", on_break=action == "pause")))
         else:
             self.progress(action, self.job_id)
 
     def trip_s(self) -> int:
         return self.job(self.job_id).trip_duration.seconds
 
-    def shift(self) -> Shift:
+    def shift(self) -> pb.Shift:
         (shift,) = [event.courier_offline.shift for event in self.log if event.HasField("courier_offline")]
         return shift
 
@@ -97,7 +95,7 @@ def test_an_accepted_job_counts_as_activity_even_if_it_is_cancelled(cancelled_s)
     day.is_online_at(12 * HOUR - 300)
     day.act("accept")
     assert day.is_online_at(cancelled_s)
-    day.do(Command(CancelJobRequest(job_id=day.job_id, client_id="ann")))
+    day.do(Command(pb.CancelJobRequest(job_id=day.job_id, client_id="ann")))
 
     day.market = Market.restore(day.market.snapshot())
     assert day.is_online_at(cancelled_s + 2 * HOUR - 1)

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from dispatcher.core.validation import find_message_violations
 from geo.zones.documents import ZoneError
 from geo.zones.geojson import MAX_NAME_LENGTH, zones_from_geojson
-from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pb
 from tests.support.zones import collection, square
 
 STRANGE = st.sampled_from("\x00\t\n\x7f\u200b\u200d\u202e\u2028\ufeff\ufffe\ud800\U0001f6eb\U000e0041é ")
@@ -27,4 +27,4 @@ def test_a_queue_can_be_read_by_any_valid_name(name: str | int) -> None:
     except ZoneError:
         return
     (zone,) = zones.zones
-    assert find_message_violations(oversight_pb.GetForecastRequest(area=zone.name)) == []
+    assert find_message_violations(pb.GetForecastRequest(area=zone.name)) == []

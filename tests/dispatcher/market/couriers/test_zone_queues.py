@@ -13,9 +13,7 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.market import Market, PositionDelta
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest, SetZonesRequest
+from gig.v1 import pb
 from tests.support.kit import START, MarketHarness, intervention
 from tests.support.market.offers import AIRPORT, CAR_PARK, TERMINAL, Airport, queues
 from tests.support.zones import collection, square
@@ -79,7 +77,7 @@ def test_a_withdrawn_offer_does_not_reset_the_count_of_unanswered_offers() -> No
         harness.round()
         assert harness.job(job_id).courier_id == "first"
         if cancelled:
-            harness.do(Command(CancelJobRequest(job_id=job_id, client_id="ann")))
+            harness.do(Command(pb.CancelJobRequest(job_id=job_id, client_id="ann")))
         else:
             harness.wait(30)  # the offer times out
     events = harness.seen(first=0)
@@ -96,7 +94,7 @@ def take_ride(harness: Airport, job_id: str = "ride") -> str:
 
 
 def cancel(harness: Airport, job_id: str = "ride") -> None:
-    harness.do(Command(CancelJobRequest(job_id=job_id, client_id=job_id)))
+    harness.do(Command(pb.CancelJobRequest(job_id=job_id, client_id=job_id)))
 
 
 def end_ride(harness: Airport, job_id: str, courier_id: str, ending: str) -> None:
@@ -212,17 +210,17 @@ def test_new_zones_or_a_new_policy_update_all_open_jobs() -> None:
     closed = square(-74.0, 40.15, 0.1, name="closed", rule="no_entry", vehicles=["van", "car"])
     for features in ([bay, closed], [closed, AIRPORT, bay], []):
         before = open_jobs(harness.market, harness.now)
-        harness.do(Command(SetZonesRequest(geojson=collection(*features), operator_id="op")))
+        harness.do(Command(pb.SetZonesRequest(geojson=collection(*features), operator_id="op")))
         assert open_jobs(harness.market, harness.now) == _of_each_alone(harness)
         assert open_jobs(harness.market, harness.now) != before
-        harness.do(Command(SetPolicyRequest(policy=queues(3), operator_id="op")))
+        harness.do(Command(pb.SetPolicyRequest(policy=queues(3), operator_id="op")))
         assert open_jobs(harness.market, harness.now) == _of_each_alone(harness)
 
 
 def test_the_queue_of_a_removed_zone_ends() -> None:
     harness = in_line("first", "second")
     harness.do(
-        Command(SetZonesRequest(geojson=collection(square(0, 0, 1, name="other", rule="queue")), operator_id="op"))
+        Command(pb.SetZonesRequest(geojson=collection(square(0, 0, 1, name="other", rule="queue")), operator_id="op"))
     )
     assert not harness.line()
     assert not harness.market.courier_view("first").HasField("queue")
@@ -249,7 +247,7 @@ def test_couriers_who_join_and_leave_at_the_same_time_have_distinct_ranks() -> N
 
 def test_going_offline_leaves_the_queue() -> None:
     harness = in_line("first", "second")
-    harness.do(Command(GoOfflineRequest(courier_id="first")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="first")))
     assert harness.line() == ["second"]
 
 
@@ -263,7 +261,7 @@ def test_with_an_empty_queue_all_couriers_can_get_the_job() -> None:
 
 def test_the_route_search_gives_each_courier_in_the_queue_one_job() -> None:
     harness = in_line("bo", "cy")
-    harness.do(Command(SetPolicyRequest(policy=policy.load("delivery"), operator_id="olu")))
+    harness.do(Command(pb.SetPolicyRequest(policy=policy.load("delivery"), operator_id="olu")))
     for job_id in "abc":
         harness.place(job_id, job_id, pickup=TERMINAL, dropoff=(40.08, -73.95))
     offers = [event.offer_made.offer for event in harness.round()[1:]]

@@ -30,9 +30,7 @@ from dispatcher.market.job_model.stops import (
     to_stop_key,
 )
 from dispatcher.market.state.market import MarketState
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from tests.sizes import Size, costly
 from tests.support.kit import MarketHarness
 from tests.support.market.agreement import check_columns_agree
@@ -59,7 +57,7 @@ CONSTRAINTS = frozenset(
 )
 PSEUDONYM = "erased-0123456789abcdef"
 # What a run counts besides the kinds of events.
-_FEATURES: dict[str, Callable[[events_pb.Event], object]] = {
+_FEATURES: dict[str, Callable[[pb.Event], object]] = {
     "offer in a wave": lambda event: event.offer_made.offer.wave_size,
     "reserved job begun": lambda event: event.offer_made.offer.reservation_offer_id,
     "offer checked again": lambda event: event.offer_answered.plan,
@@ -119,7 +117,7 @@ class Model(RuleBasedStateMachine):
             assert list(self.checker.check(event)) == []
             assert list(self.ledger.check(event)) == []
             for key in find_decisions(event):
-                assert explain(event, key.decision_id, key.person_id, policy_pb.Policy()).sentence
+                assert explain(event, key.decision_id, key.person_id, pb.Policy()).sentence
         self.checked = len(self.harness.log)
 
     @invariant()
@@ -145,7 +143,7 @@ class Model(RuleBasedStateMachine):
             done = [load for key, load in changes.items() if key not in plan]
             aboard = [sum(column) for column in zip((0, 0, 0, 0), *done, strict=True)]
             room = courier.profile.capacity
-            has_failed = any(stop.state == job_pb.STOP_STATE_FAILED for job in held for stop in job.stops)
+            has_failed = any(stop.state == pb.STOP_STATE_FAILED for job in held for stop in job.stops)
 
             for key in [None, *plan]:
                 aboard = [before + more for before, more in zip(aboard, changes.get(key, (0, 0, 0, 0)), strict=True)]
@@ -199,7 +197,7 @@ class Model(RuleBasedStateMachine):
         found = redact(list(rows.items()), erased)
         rows.update(zip(found.sequences, found.bodies, strict=True))
         assert not any(f"words of {courier_id}".encode() in body for body in rows.values())
-        folded = Market.replay(map(events_pb.Event.FromString, rows.values()))
+        folded = Market.replay(map(pb.Event.FromString, rows.values()))
         self.harness.market.rename_person(erased, found.touched)
         assert self.harness.market.snapshot() == folded.snapshot()
         return folded

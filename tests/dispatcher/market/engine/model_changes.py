@@ -18,13 +18,7 @@ from dispatcher.market.job_model.orders import to_job_spec
 from dispatcher.market.job_model.stops import count_passed_stops, get_route
 from dispatcher.market.state.changes import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN
 from dispatcher.pricing.prices import WAITING
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import AnswerChangeRequest
-from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
-from gig.v1.types_pb2 import Place
+from gig.v1 import pb
 from tests.dispatcher.market.engine.model_base import Model
 from tests.support.kit import LatLng, place_at, stop
 from tests.support.market.changes import move_stop, operator_edits, orders_of
@@ -45,28 +39,28 @@ class Wish(NamedTuple):
 WISHES = st.builds(Wish, st.sampled_from(KINDS), NEAR, st.sampled_from([0, 1, 4]))
 
 
-def between_reached(job: job_pb.Job) -> int:
+def between_reached(job: pb.Job) -> int:
     return max(count_passed_stops(job) - 1, 0)
 
 
-def change_request(job: job_pb.Job, wish: Wish, now_us: int) -> Command:
+def change_request(job: pb.Job, wish: Wish, now_us: int) -> Command:
     left = orders_of(job)[1 + between_reached(job) : -1]
     at = job.stops[-1].place.position
-    added = stop(wish.place, loaded=types_pb.Load(persons=wish.persons))
+    added = stop(wish.place, loaded=pb.Load(persons=wish.persons))
 
     stops = {"add": (added, *left), "remove": left[1:], "reverse": left[::-1]}
     dropoffs = {
-        "correct": job_service_pb.Dropoff(place=place_at((at.latitude + 0.0003, at.longitude))),
-        "drop-off": job_service_pb.Dropoff(place=place_at(wish.place)),
-        "deadline": job_service_pb.Dropoff(place=job.stops[-1].place, before=timestamp(now_us + 1200 * SECOND)),
+        "correct": pb.Dropoff(place=place_at((at.latitude + 0.0003, at.longitude))),
+        "drop-off": pb.Dropoff(place=place_at(wish.place)),
+        "deadline": pb.Dropoff(place=job.stops[-1].place, before=timestamp(now_us + 1200 * SECOND)),
     }
     pickups = {
-        what: job_service_pb.Pickup(after=timestamp(now_us + in_s * SECOND))
+        what: pb.Pickup(after=timestamp(now_us + in_s * SECOND))
         for what, in_s in (("now", 0), ("soon", 300), ("later", 7200))
-    } | {"pickup": job_service_pb.Pickup(place=place_at(wish.place))}
+    } | {"pickup": pb.Pickup(place=place_at(wish.place))}
 
     return Command(
-        QuoteChangeRequest(
+        pb.QuoteChangeRequest(
             client_id=job.client_id,
             job_id=job.job_id,
             pickup=pickups.get(wish.what),
@@ -76,7 +70,7 @@ def change_request(job: job_pb.Job, wish: Wish, now_us: int) -> Command:
     )
 
 
-def _amounts(terms: job_pb.Job | job_pb.JobTerms) -> list[int]:
+def _amounts(terms: pb.Job | pb.JobTerms) -> list[int]:
     """Return fare and pay without waiting at the pickup, which can come after a quote."""
     return [
         price.total.minor_units - sum(line.minor_units for line in price.lines if line.kind == WAITING)
@@ -85,7 +79,7 @@ def _amounts(terms: job_pb.Job | job_pb.JobTerms) -> list[int]:
 
 
 class ChangeRules(Model):
-    def _jobs(self) -> list[job_pb.Job]:
+    def _jobs(self) -> list[pb.Job]:
         return [job for job in queries.jobs(self.harness.market).values() if job.state not in TERMINAL]
 
     def _all_but(self, job_id: str) -> tuple[object, ...]:
@@ -107,13 +101,13 @@ class ChangeRules(Model):
             if agrees:
                 self._agree(job_id)
 
-    def operator_moves(self, job_id: str, stop_id: int, place: Place, *, accept_late: bool = True) -> bool:
+    def operator_moves(self, job_id: str, stop_id: int, place: pb.Place, *, accept_late: bool = True) -> bool:
         """Return whether the market lets an operator move a stop."""
         with suppress(DispatchError):
             return bool(move_stop(self.harness, stop_id, place, job_id, accept_late=accept_late))
         return False
 
-    def operator_edits_order(self, job: job_pb.Job, what: str) -> None:
+    def operator_edits_order(self, job: pb.Job, what: str) -> None:
         """An edit applies at once, and a courier who keeps the job gets no less."""
         before = copy_message(job)
         wanted = to_job_spec(before)
@@ -135,7 +129,7 @@ class ChangeRules(Model):
         """The courier's work and pay stay the same until the courier agrees. An employee is not asked."""
         before = copy_message(self.harness.job(job_id))
         if not self._try(
-            Command(ChangeJobRequest(client_id=before.client_id, job_id=job_id, change_id=before.change.change_id))
+            Command(pb.ChangeJobRequest(client_id=before.client_id, job_id=job_id, change_id=before.change.change_id))
         ):
             return
         after = self.harness.job(job_id)
@@ -146,7 +140,7 @@ class ChangeRules(Model):
         else:
             assert (after.change.state, after.change.needs_answer, after.stops) == (ASKED, True, before.stops)
 
-    def _check_made(self, before: job_pb.Job, how: str) -> None:
+    def _check_made(self, before: pb.Job, how: str) -> None:
         """The job is what was quoted, at the quoted prices, and stops that the courier has reached stay."""
         after = self.harness.job(before.job_id)
         done = between_reached(before)
@@ -175,11 +169,11 @@ class ChangeRules(Model):
         """A courier who declines loses nothing, and the job stays as it was."""
         for job in [copy_message(job) for job in self._jobs() if job.change.state == ASKED]:
             before = self._all_but(job.job_id)
-            value = courier_pb.ANSWER_ACCEPT if accept else courier_pb.ANSWER_DECLINE
-            answer = courier_pb.ChangeAnswer(job_id=job.job_id, change_id=job.change.change_id, answer=value)
+            value = pb.ANSWER_ACCEPT if accept else pb.ANSWER_DECLINE
+            answer = pb.ChangeAnswer(job_id=job.job_id, change_id=job.change.change_id, answer=value)
             answer.reason = f"words of {job.courier_id}"
             in_time = self.harness.now < timestamp_us(job.change.expire_time)
-            assert self._try(Command(AnswerChangeRequest(courier_id=job.courier_id, answer=answer))) == in_time
+            assert self._try(Command(pb.AnswerChangeRequest(courier_id=job.courier_id, answer=answer))) == in_time
             if self.harness.job(job.job_id).change.state == MADE:
                 assert accept
                 self._check_made(job, "by the courier")

@@ -11,28 +11,25 @@ from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.market import Market, queries
 from dispatcher.market.shared.reservations import is_reserved
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1.courier_service_pb2 import AnswerOfferRequest, ConfirmReservationRequest, GiveBackReservationRequest
+from gig.v1 import pb
 from tests.dispatcher.market.engine.model_base import Model
 from tests.support.kit import intervention
 
 
 class ReservationRules(Model):
-    def _reserved(self) -> list[job_pb.Job]:
+    def _reserved(self) -> list[pb.Job]:
         return [job for job in queries.jobs(self.harness.market).values() if is_reserved(job)]
 
-    def _offers_to_reserve(self) -> list[offer_pb.Offer]:
+    def _offers_to_reserve(self) -> list[pb.Offer]:
         market = self.harness.market
         return [offer for name in queries.couriers(market) for offer in queries.reservation_offers(market, name)]
 
-    def answer_one(self, offers: list[offer_pb.Offer], chance: Random) -> None:
+    def answer_one(self, offers: list[pb.Offer], chance: Random) -> None:
         """Answer one of these offers, mostly with yes."""
         for offer in chance.sample(offers, min(len(offers), 1)):
-            value = courier_pb.ANSWER_ACCEPT if chance.random() < 0.9 else courier_pb.ANSWER_DECLINE
-            answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=value)
-            self._try(Command(AnswerOfferRequest(courier_id=offer.courier_id, answer=answer)))
+            value = pb.ANSWER_ACCEPT if chance.random() < 0.9 else pb.ANSWER_DECLINE
+            answer = pb.OfferAnswer(offer_id=offer.offer_id, answer=value)
+            self._try(Command(pb.AnswerOfferRequest(courier_id=offer.courier_id, answer=answer)))
 
     def courier_reserves(self, chance: Random) -> None:
         self.harness.wait(0)
@@ -43,12 +40,12 @@ class ReservationRules(Model):
         for job in sorted(self._reserved(), key=lambda job: timestamp_us(job.stops[0].after))[:1]:
             names = {"courier_id": job.reservation.courier_id, "job_id": job.job_id}
             if chance.random() < 0.1:
-                self._try(Command(GiveBackReservationRequest(**names)))
+                self._try(Command(pb.GiveBackReservationRequest(**names)))
             if chance.random() < 0.5:
                 for job_id in queries.courier(self.harness.market, names["courier_id"]).job_ids[:]:
                     self._try(intervention("complete_job", job_id, operator_id="olu", reason="a dead phone"))
             for _ in range(chance.choice([1, 2, 9])):
-                if is_reserved(job) and not self._try(Command(ConfirmReservationRequest(**names))):
+                if is_reserved(job) and not self._try(Command(pb.ConfirmReservationRequest(**names))):
                     self.harness.wait(max(timestamp_us(job.reservation.next_time) - self.harness.now, 0) / SECOND)
 
     @invariant()

@@ -19,15 +19,7 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, duration, timestamp
 from dispatcher.market import PositionDelta, queries
 from dispatcher.market.job_model.stops import LAST, PICKUP_ID, open_stops, to_stop_key
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest
-from gig.v1.job_service_pb2 import PlaceJobRequest
-from gig.v1.operations_service_pb2 import Assignment
-from gig.v1.oversight_service_pb2 import SetBlockRequest, SetZonesRequest
-from gig.v1.types_pb2 import AccountBalance
+from gig.v1 import pb
 from matching.solve.round import solve
 from tests.dispatcher.market.engine.model_base import BY_OPERATOR, CONSTRAINTS
 from tests.dispatcher.market.engine.model_changes import KINDS, ChangeRules, Wish
@@ -48,8 +40,8 @@ def near(chance: Random) -> LatLng:
     return chance.uniform(40.745, 40.755), chance.uniform(-73.985, -73.975)
 
 
-def load_of(size: int) -> types_pb.Load:
-    return types_pb.Load(persons=size, parcels=size, weight_grams=1000 * size)
+def load_of(size: int) -> pb.Load:
+    return pb.Load(persons=size, parcels=size, weight_grams=1000 * size)
 
 
 class RushRules(ChangeRules, ReservationRules, StopRules):
@@ -88,15 +80,15 @@ class RushRules(ChangeRules, ReservationRules, StopRules):
         return timestamp(self.harness.now + seconds * SECOND)
 
     def _go_online(self, name: str, chance: Random) -> None:
-        profile = courier_pb.CourierProfile(vehicle_type=types_pb.VEHICLE_TYPE_CAR, capacity=load_of(4))
+        profile = pb.CourierProfile(vehicle_type=pb.VEHICLE_TYPE_CAR, capacity=load_of(4))
         setattr(profile.capacity, *chance.choice([("persons", 3), ("parcels", 3), ("weight_grams", 3000)]))
-        online = courier_pb.GoOnline(profile=profile, position=place_at(near(chance)).position)
+        online = pb.GoOnline(profile=profile, position=place_at(near(chance)).position)
         online.may_reorder = chance.random() < 0.5
-        self._try(Command(GoOnlineRequest(courier_id=name, online=online)))
+        self._try(Command(pb.GoOnlineRequest(courier_id=name, online=online)))
 
     def _courier_changes_vehicle(self, chance: Random) -> None:
         name = chance.choice(NAMES)
-        self._try(Command(GoOfflineRequest(courier_id=name)))
+        self._try(Command(pb.GoOfflineRequest(courier_id=name)))
         self._go_online(name, chance)
 
     def _courier_loses_signal(self, chance: Random) -> None:
@@ -135,7 +127,7 @@ class RushRules(ChangeRules, ReservationRules, StopRules):
             wanted.dropoff_before.CopyFrom(self._in(later_s + 2400))
 
         client = chance.choice(["ann", "cy", "di"])
-        self._try(Command(PlaceJobRequest(client_id=client, spec=wanted), item_id=f"rush-{len(self.harness.log)}"))
+        self._try(Command(pb.PlaceJobRequest(client_id=client, spec=wanted), item_id=f"rush-{len(self.harness.log)}"))
 
     def _round(self, chance: Random) -> None:
         """Run a round. Sometimes the market moves on while it is solved, or before an offer is answered."""
@@ -187,7 +179,7 @@ class RushRules(ChangeRules, ReservationRules, StopRules):
 
     def _operator_intervenes(self, chance: Random) -> None:
         for job_id, job in list(queries.jobs(self.harness.market).items()):
-            if job.state == job_pb.JOB_STATE_EXPIRED and chance.random() < 0.3:
+            if job.state == pb.JOB_STATE_EXPIRED and chance.random() < 0.3:
                 self._try(intervention("retry_matching", job_id, delay=duration(3600 * SECOND), **BY_OPERATOR))
 
         if not (jobs := self._jobs()):
@@ -195,13 +187,13 @@ class RushRules(ChangeRules, ReservationRules, StopRules):
 
         job = chance.choice(jobs)
         name = chance.choice(NAMES)
-        mode = chance.choice([transparency_pb.ASSIGNMENT_MODE_AGREED, transparency_pb.ASSIGNMENT_MODE_OFFER])
-        assignment = Assignment(courier_id=name, mode=mode, evidence="on the phone", accepted_violations=CONSTRAINTS)
+        mode = chance.choice([pb.ASSIGNMENT_MODE_AGREED, pb.ASSIGNMENT_MODE_OFFER])
+        assignment = pb.Assignment(courier_id=name, mode=mode, evidence="on the phone", accepted_violations=CONSTRAINTS)
         agreed = copy_message(assignment)
-        agreed.mode = transparency_pb.ASSIGNMENT_MODE_AGREED
+        agreed.mode = pb.ASSIGNMENT_MODE_AGREED
         stop_id = chance.choice(job.stops).stop_id
         person = queries.balance(self.harness.market, chance.choice([name, job.client_id]))
-        account = next(iter(person.accounts), AccountBalance(person_id=person.person_id))
+        account = next(iter(person.accounts), pb.AccountBalance(person_id=person.person_id))
 
         interventions = [
             *[intervention("assign_job", job.job_id, assignment=assignment, **BY_OPERATOR)] * 3,
@@ -214,7 +206,7 @@ class RushRules(ChangeRules, ReservationRules, StopRules):
             intervention(
                 "complete_job",
                 job.job_id,
-                completion={"step": chance.choice(courier_pb.ProgressStep.values()[1:]), "stop": chance.randrange(2)},
+                completion={"step": chance.choice(pb.ProgressStep.values()[1:]), "stop": chance.randrange(2)},
                 **BY_OPERATOR,
             ),
             intervention("unassign_job", job.job_id, **BY_OPERATOR),
@@ -232,9 +224,9 @@ class RushRules(ChangeRules, ReservationRules, StopRules):
         what = chance.choice(["zones", "block", "time", "time"])
         if what == "zones":
             zones = [WEST, PARK][: chance.randint(1, 2)]
-            self._try(Command(SetZonesRequest(geojson=collection(*zones), operator_id="olu")))
+            self._try(Command(pb.SetZonesRequest(geojson=collection(*zones), operator_id="olu")))
         elif what == "block":
             pair = {"client_id": "di", "courier_id": chance.choice(NAMES)}
-            self._try(Command(SetBlockRequest(blocked=chance.random() < 0.5, **BY_OPERATOR, **pair)))
+            self._try(Command(pb.SetBlockRequest(blocked=chance.random() < 0.5, **BY_OPERATOR, **pair)))
         else:
             self.harness.wait(chance.choice([5, 10, 120]))

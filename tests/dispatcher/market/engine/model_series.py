@@ -14,8 +14,7 @@ from dispatcher.core.times import DAY_US, SECOND, timestamp, timestamp_us
 from dispatcher.market import queries
 from dispatcher.market.series.occurrences import MAX_PICKUP_SHIFT_US
 from dispatcher.market.state.series import next_placement_us
-from gig.v1 import series_pb2 as series_pb
-from gig.v1.series_pb2 import ChangeSeriesRequest, CreateSeriesRequest, EndSeriesRequest, SkipSeriesDateRequest
+from gig.v1 import pb
 from tests.dispatcher.market.engine.model_base import Model
 from tests.support.kit import HERE, spec, stop
 
@@ -30,7 +29,7 @@ def _date(time_us: int) -> str:
 
 
 class SeriesRules(Model):
-    def _series(self) -> list[series_pb.JobSeries]:
+    def _series(self) -> list[pb.JobSeries]:
         return [series for series in queries.client_series(self.harness.market, "ann") if series.next_times]
 
     def _placed(self) -> dict[tuple[str, str], list[int]]:
@@ -49,13 +48,13 @@ class SeriesRules(Model):
             wanted = {
                 "client_id": "ann",
                 "spec": spec(pickup_after=first, stops=[stop(HERE, after=first)]),
-                "recurrence": series_pb.Recurrence(rule=text, time_zone=ZONE),
+                "recurrence": pb.Recurrence(rule=text, time_zone=ZONE),
             }
             active = self._series()
             if not active or (another and len(active) < 2):
-                self._try(Command(CreateSeriesRequest(**wanted), item_id=f"series-{len(self.harness.log)}"))
+                self._try(Command(pb.CreateSeriesRequest(**wanted), item_id=f"series-{len(self.harness.log)}"))
             else:
-                self._try(Command(ChangeSeriesRequest(series_id=active[-1].series_id, **wanted)))
+                self._try(Command(pb.ChangeSeriesRequest(series_id=active[-1].series_id, **wanted)))
             self.harness.wait(0)
 
     @rule(what=st.sampled_from(["skip", "end", "keep"]), hours=st.sampled_from([0, 23, 50]))
@@ -66,9 +65,9 @@ class SeriesRules(Model):
             date = _date(timestamp_us(series.next_times[0]))
             if what != "keep":
                 self.harness.do(
-                    Command(EndSeriesRequest(**names))
+                    Command(pb.EndSeriesRequest(**names))
                     if what == "end"
-                    else Command(SkipSeriesDateRequest(date=date, **names))
+                    else Command(pb.SkipSeriesDateRequest(date=date, **names))
                 )
             self.harness.wait(hours * 3600)
             assert what == "keep" or (series.series_id, date) not in self._placed()

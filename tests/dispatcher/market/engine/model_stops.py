@@ -26,32 +26,32 @@ from dispatcher.market.job_model.stops import (
     get_stop,
     open_stops,
 )
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from tests.dispatcher.market.engine.model_base import BY_OPERATOR, CONSTRAINTS, Model
 from tests.support.kit import MarketHarness, intervention
 from tests.support.logs import violations
 from tests.support.market.operations import AGREED, to
 
-OPEN = job_pb.STOP_STATE_OPEN
-SERVED = job_pb.STOP_STATE_SERVED
-FAILED = job_pb.STOP_STATE_FAILED
+OPEN = pb.STOP_STATE_OPEN
+SERVED = pb.STOP_STATE_SERVED
+FAILED = pb.STOP_STATE_FAILED
 
 
-def serve_next_stop(harness: MarketHarness, job: job_pb.Job) -> None:
+def serve_next_stop(harness: MarketHarness, job: pb.Job) -> None:
     """Let the courier of a job complete its next stop, with the proof that it needs."""
     stop = open_stops(job)[0]
-    if stop.proof == job_pb.PROOF_KIND_PHOTO:
-        photo = job_pb.ProofFile(kind=stop.proof, sha256=f"{len(harness.log):064}", stop=stop.stop_id)
+    if stop.proof == pb.PROOF_KIND_PHOTO:
+        photo = pb.ProofFile(kind=stop.proof, sha256=f"{len(harness.log):064}", stop=stop.stop_id)
         harness.do(Command(commands.AddProof(courier_id=job.courier_id, job_id=job.job_id, proof=photo)))
     code = queries.stop_code(harness.market, job, stop)
     harness.progress("COMPLETED", job.job_id, job.courier_id, stop.stop_id, code=code)
 
 
-def _terms(stop: job_pb.JobStop) -> tuple[object, ...]:
+def _terms(stop: pb.JobStop) -> tuple[object, ...]:
     return stop.collect_minor_units, stop.proof, stop.details
 
 
-def _record(stop: job_pb.JobStop) -> tuple[object, ...]:
+def _record(stop: pb.JobStop) -> tuple[object, ...]:
     """Return what has happened at a stop, without the courier's words, which a handover removes."""
     return stop.state, stop.place, stop.arrive_time, stop.end_time, stop.nobody_there
 
@@ -59,7 +59,7 @@ def _record(stop: job_pb.JobStop) -> tuple[object, ...]:
 def _assign_waiting_jobs(harness: MarketHarness) -> None:
     """Give each queued job to a new courier, unless a zone or a window forbids it."""
     for job_id, job in list(queries.jobs(harness.market).items()):
-        if job.state == job_pb.JOB_STATE_QUEUED:
+        if job.state == pb.JOB_STATE_QUEUED:
             assignment = to(f"for-{job_id}", AGREED, accepted_violations=CONSTRAINTS)
             harness.online(assignment.courier_id, capacity=compute_max_load(job))
             with suppress(WrongState):
@@ -81,7 +81,7 @@ def _check_cash(harness: MarketHarness) -> None:
 class StopRules(Model):
     def __init__(self, reached: Counter[str]) -> None:
         super().__init__(reached)
-        self._earlier: dict[str, job_pb.Job] = {}
+        self._earlier: dict[str, pb.Job] = {}
         self._codes: dict[tuple[str, int], str] = {}
 
     @invariant()
@@ -107,7 +107,7 @@ class StopRules(Model):
                 first = get_stop(job, stop.first_attempt_id or stop.stop_id)
                 code = queries.stop_code(self.harness.market, job, stop)
                 assert code == self._codes.setdefault((job_id, first.stop_id), code)
-                assert bool(code) == (stop.proof == job_pb.PROOF_KIND_CODE)
+                assert bool(code) == (stop.proof == pb.PROOF_KIND_CODE)
                 if stop.purpose == SECOND_ATTEMPT:
                     assert (first.state, _terms(first)) == (FAILED, _terms(stop))
                     self.reached["attempt with cash and code"] += bool(code and stop.collect_minor_units)
@@ -123,15 +123,15 @@ class StopRules(Model):
             assert bool(left) == (job.state not in TERMINAL)
             if job.state not in TERMINAL or route[FIRST].state != SERVED:
                 assert not job.outcome
-                assert job.state != job_pb.JOB_STATE_COMPLETED
-                assert (job.state == job_pb.JOB_STATE_PICKED_UP) == (route[FIRST].state == SERVED)
+                assert job.state != pb.JOB_STATE_COMPLETED
+                assert (job.state == pb.JOB_STATE_PICKED_UP) == (route[FIRST].state == SERVED)
             elif route[LAST].state != SERVED:
-                assert (job.outcome, job.state) == (job_pb.JOB_OUTCOME_FAILED, job_pb.JOB_STATE_FAILED)
+                assert (job.outcome, job.state) == (pb.JOB_OUTCOME_FAILED, pb.JOB_STATE_FAILED)
             elif route[LAST].purpose == RETURN:
-                assert (job.outcome, job.state) == (job_pb.JOB_OUTCOME_RETURNED, job_pb.JOB_STATE_FAILED)
+                assert (job.outcome, job.state) == (pb.JOB_OUTCOME_RETURNED, pb.JOB_STATE_FAILED)
             else:
-                assert (job.outcome, job.state) == (job_pb.JOB_OUTCOME_DELIVERED, job_pb.JOB_STATE_COMPLETED)
-            self.reached[job_pb.JobOutcome.Name(job.outcome)] += 1
+                assert (job.outcome, job.state) == (pb.JOB_OUTCOME_DELIVERED, pb.JOB_STATE_COMPLETED)
+            self.reached[pb.JobOutcome.Name(job.outcome)] += 1
 
     def check_that_jobs_can_end(self) -> None:
         """In a copy of the market, each courier serves the stops of their plan. That ends all their jobs.
@@ -141,7 +141,7 @@ class StopRules(Model):
         harness = MarketHarness.after(self.harness.log)
         harness.now = self.harness.now
         _assign_waiting_jobs(harness)
-        aboard = [job for job in queries.jobs(harness.market).values() if job.state == job_pb.JOB_STATE_PICKED_UP]
+        aboard = [job for job in queries.jobs(harness.market).values() if job.state == pb.JOB_STATE_PICKED_UP]
         for courier_id in list(queries.couriers(harness.market)):
             for _ in range(100):
                 if not (plan := queries.courier(harness.market, courier_id).plan):

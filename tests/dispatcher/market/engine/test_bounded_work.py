@@ -23,12 +23,7 @@ from dispatcher.core.errors import DispatchError
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import queries
 from dispatcher.policy.defaults import without_client_limits
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1 import pb
 from matching.problem import Problem
 from matching.schedule import enumerate_orders
 from tests.sizes import Size, costly
@@ -80,21 +75,21 @@ class Vans(MarketHarness):
         super().__init__(PARCELS)
         self.chance = chance
         for name in ("bo", "cy"):
-            self.online(name, capacity=types_pb.Load(parcels=parcels + spare_room))
+            self.online(name, capacity=pb.Load(parcels=parcels + spare_room))
         self.give(parcels, AGREED)
 
-    def do(self, command: Command) -> list[events_pb.Event]:
+    def do(self, command: Command) -> list[pb.Event]:
         with bounded_work():
             return super().do(command)
 
     @property
-    def bo(self) -> courier_pb.Courier:
+    def bo(self) -> pb.Courier:
         return queries.courier(self.market, "bo")
 
     def draw_door(self) -> LatLng:
         return north(self.chance.uniform(500, 3000), self.chance.uniform(-3000, 3000))
 
-    def draw_stop(self) -> job_pb.PlanStop:
+    def draw_stop(self) -> pb.PlanStop:
         return self.chance.choice(self.bo.plan)
 
     def give(self, parcels: int, mode: int, stops: int = 0) -> None:
@@ -103,8 +98,8 @@ class Vans(MarketHarness):
         for job_id in job_ids:
             self.place(
                 job_id,
-                kind=types_pb.JOB_KIND_DELIVERY,
-                goods=types_pb.GOODS_PARCEL,
+                kind=pb.JOB_KIND_DELIVERY,
+                goods=pb.GOODS_PARCEL,
                 dropoff=self.draw_door(),
                 stops=[stop(self.draw_door()) for _ in range(stops)],
                 dropoff_before=timestamp(self.now + 4 * 3600 * SECOND),
@@ -125,14 +120,14 @@ class Vans(MarketHarness):
         operator_edits(self, self.draw_stop().job_id, accept_late=True, dropoff=dropoff(self.draw_door()), stops=stops)
 
     def cancel_job(self) -> None:
-        self.do(Command(CancelJobRequest(job_id=self.draw_stop().job_id, client_id="ann")))
+        self.do(Command(pb.CancelJobRequest(job_id=self.draw_stop().job_id, client_id="ann")))
 
     def reassign_job(self) -> None:
         assignment = to("cy", AGREED, accepted_violations=LATENESS)
         self.do(intervention("reassign_job", self.draw_stop().job_id, assignment=assignment, **BY))
 
     def publish_policy(self) -> None:
-        self.do(Command(SetPolicyRequest(operator_id="olu", policy=PARCELS)))
+        self.do(Command(pb.SetPolicyRequest(operator_id="olu", policy=PARCELS)))
 
     def accept_offer(self) -> None:
         self.answer(self.bo.offer_id)
@@ -196,7 +191,7 @@ def test_a_very_long_tour_can_be_assigned_and_changed(size: Size) -> None:
 @pytest.mark.parametrize(("parcels", "is_searched"), [(10, True), (140, False)])
 def test_a_round_does_not_search_a_tour_whose_first_iteration_would_exceed_the_budget(parcels, is_searched) -> None:
     vans = Vans(parcels, 50, Random(0))
-    vans.place("new", kind=types_pb.JOB_KIND_DELIVERY, goods=types_pb.GOODS_PARCEL, dropoff=vans.draw_door())
+    vans.place("new", kind=pb.JOB_KIND_DELIVERY, goods=pb.GOODS_PARCEL, dropoff=vans.draw_door())
     with patch.object(Vans, "do", MarketHarness.do), patch.object(pyvrp, "solve", wraps=pyvrp.solve) as solve:
         vans.round()
     assert solve.called == is_searched

@@ -22,22 +22,7 @@ from dispatcher.market.state.changes import ASKED
 from dispatcher.pricing.floors import SHIFT, list_floors_settled_by
 from geo.travel.models import scalar_great_circle_m
 from geo.travel.roads.model import Roads
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import (
-    AnswerChangeRequest,
-    AnswerOfferRequest,
-    ConfirmReservationRequest,
-    GoOfflineRequest,
-    ReportProgressRequest,
-    RepriceRideRequest,
-)
-from gig.v1.job_service_pb2 import CancelJobRequest, ChangeJobRequest, Dropoff, PlaceJobRequest, QuoteChangeRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
-from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
+from gig.v1 import pb
 from tests.dispatcher.market.engine.model_base import BY_OPERATOR, CONSTRAINTS, Model
 from tests.dispatcher.market.engine.model_changes import WISHES, Wish, change_request
 from tests.support.kit import HERE, THERE, LatLng, Phone, intervention, north, place_at, spec, stop
@@ -57,13 +42,13 @@ STEPS = st.sampled_from(
 WHOLE_JOB = ("ARRIVED", "PICKED_UP", "ARRIVED_AT_DROPOFF", "COMPLETED")
 NOBODY_THERE = ("PICKED_UP", "NOBODY", "ARRIVED_AT_DROPOFF", "NOBODY", "COMPLETED")
 SCRIPTS = st.sampled_from([WHOLE_JOB, NOBODY_THERE, (), ("ARRIVED",), ("PICKED_UP",), ("PICKED_UP", "FAILED")])
-KINDS = st.sampled_from([types_pb.JOB_KIND_RIDE, types_pb.JOB_KIND_DELIVERY])
+KINDS = st.sampled_from([pb.JOB_KIND_RIDE, pb.JOB_KIND_DELIVERY])
 AMOUNTS = st.sampled_from([0, 900, 50_000])
 WHICH = st.integers(0, 3)
 
 
 @cache
-def policy_of(preset: str, has_discount: bool, has_options: bool = False) -> policy_pb.Policy:
+def policy_of(preset: str, has_discount: bool, has_options: bool = False) -> pb.Policy:
     """Return a preset with reservations.
 
     ``has_discount``: all fares are below the pay. ``has_options``: second attempts, taximeters, and money
@@ -74,7 +59,7 @@ def policy_of(preset: str, has_discount: bool, has_options: bool = False) -> pol
         for fare in chosen.fares:
             fare.base = fare.per_km = fare.minimum = 1
     if has_options:
-        chosen.jobs.nobody_there.follow_up = job_pb.FOLLOW_UP_KIND_SECOND_ATTEMPT
+        chosen.jobs.nobody_there.follow_up = pb.FOLLOW_UP_KIND_SECOND_ATTEMPT
         chosen.payments.on_account = True
         chosen.payments.taximeter = True
     return chosen
@@ -98,15 +83,15 @@ class Collusion(Model):
 
     @rule(chosen=POLICIES)
     def see_another_policy(self, chosen: tuple[str, bool, bool]) -> None:
-        self._try(Command(SetPolicyRequest(operator_id="olu", policy=copy_message(policy_of(*chosen)))))
+        self._try(Command(pb.SetPolicyRequest(operator_id="olu", policy=copy_message(policy_of(*chosen)))))
 
-    def _courier(self) -> courier_pb.Courier:
+    def _courier(self) -> pb.Courier:
         return queries.courier(self.harness.market, "bo")
 
-    def _job(self, which: int) -> job_pb.Job:
+    def _job(self, which: int) -> pb.Job:
         """Return one of the latest jobs, those of the courier first."""
         jobs = [*reversed(queries.jobs(self.harness.market).values())]
-        jobs = [job for job in jobs if job.state in HELD] or jobs or [fill_order(job_pb.Job(job_id="gone"), spec())]
+        jobs = [job for job in jobs if job.state in HELD] or jobs or [fill_order(pb.Job(job_id="gone"), spec())]
         return jobs[which % len(jobs)]
 
     @rule(
@@ -141,7 +126,7 @@ class Collusion(Model):
         }
         stops = [stop(at, service_time=service) for at in places[:-1]]
         ordered = spec(pickup, places[-1], kind=kind, stops=stops, pays_cash=pays_cash, **fields)
-        if self._try(Command(PlaceJobRequest(client_id="ann", spec=ordered), item_id=job_id)):
+        if self._try(Command(pb.PlaceJobRequest(client_id="ann", spec=ordered), item_id=job_id)):
             self.accept_everything()
             for step in steps:
                 self._report(job_id, step)
@@ -150,15 +135,15 @@ class Collusion(Model):
     @rule()
     def accept_everything(self) -> None:
         harness = self.harness
-        if self._courier().state == courier_pb.COURIER_STATE_OFFLINE:
+        if self._courier().state == pb.COURIER_STATE_OFFLINE:
             harness.online()
         harness.wait(0)
         harness.round()
         for offer in [*queries.offers(harness.market).values(), *queries.reservation_offers(harness.market, "bo")]:
-            answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT)
-            self._try(Command(AnswerOfferRequest(courier_id="bo", answer=answer)))
+            answer = pb.OfferAnswer(offer_id=offer.offer_id, answer=pb.ANSWER_ACCEPT)
+            self._try(Command(pb.AnswerOfferRequest(courier_id="bo", answer=answer)))
         for job_id in list(queries.jobs(harness.market)):
-            self._try(Command(ConfirmReservationRequest(courier_id="bo", job_id=job_id)))
+            self._try(Command(pb.ConfirmReservationRequest(courier_id="bo", job_id=job_id)))
 
     def _report(self, job_id: str, step: str, **more: object) -> None:
         if step == "NOBODY":
@@ -168,8 +153,8 @@ class Collusion(Model):
             more = {**more, "goods_left": True, "reason": "in the river"}
         elif step == "GIVE_UP":
             step = "FAILED"
-        progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}", **more)
-        self._try(Command(ReportProgressRequest(courier_id="bo", progress=progress)))
+        progress = pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}", **more)
+        self._try(Command(pb.ReportProgressRequest(courier_id="bo", progress=progress)))
 
     @precondition(lambda self: self._courier().job_ids)
     @rule(which=WHICH, reports=st.lists(st.tuples(SECONDS, STEPS, st.booleans(), SECONDS), min_size=1, max_size=3))
@@ -197,48 +182,48 @@ class Collusion(Model):
         if self._try(command):
             job = self.harness.job(command.request.job_id)
             change_id = job.change.change_id
-            self._try(Command(ChangeJobRequest(client_id="ann", job_id=job.job_id, change_id=change_id)))
+            self._try(Command(pb.ChangeJobRequest(client_id="ann", job_id=job.job_id, change_id=change_id)))
             if self.harness.job(job.job_id).change.state == ASKED:
-                answer = courier_pb.ChangeAnswer(job_id=job.job_id, change_id=change_id, answer="ANSWER_ACCEPT")
-                self._try(Command(AnswerChangeRequest(courier_id="bo", answer=answer)))
+                answer = pb.ChangeAnswer(job_id=job.job_id, change_id=change_id, answer="ANSWER_ACCEPT")
+                self._try(Command(pb.AnswerChangeRequest(courier_id="bo", answer=answer)))
 
     @precondition(lambda self: not self._courier().job_ids)
     @rule(pickup=NEAR, first=PLACES, then=NEAR, pause_s=SECONDS, end=STEPS)
     def move_the_drop_off_after_the_pickup(
         self, pickup: LatLng, first: LatLng, then: LatLng, pause_s: int, end: str
     ) -> None:
-        self.place(types_pb.JOB_KIND_DELIVERY, pickup, [first], {}, False, ("PICKED_UP",), 0)
+        self.place(pb.JOB_KIND_DELIVERY, pickup, [first], {}, False, ("PICKED_UP",), 0)
         job_id = self._job(0).job_id
-        dropoff = Dropoff(place=place_at(then))
-        self._change(Command(QuoteChangeRequest(client_id="ann", job_id=job_id, dropoff=dropoff)))
+        dropoff = pb.Dropoff(place=place_at(then))
+        self._change(Command(pb.QuoteChangeRequest(client_id="ann", job_id=job_id, dropoff=dropoff)))
         self.wait(pause_s, 0)
         self._report(job_id, end)
 
     @precondition(lambda self: not self._courier().job_ids)
     @rule(end=st.none() | PLACES, meter=st.none() | AMOUNTS, cash=st.none() | AMOUNTS, step=STEPS)
     def price_a_ride_again(self, end: LatLng | None, meter: int | None, cash: int | None, step: str) -> None:
-        self.place(types_pb.JOB_KIND_RIDE, HERE, [THERE], {}, False, ("PICKED_UP",), 130)
+        self.place(pb.JOB_KIND_RIDE, HERE, [THERE], {}, False, ("PICKED_UP",), 130)
         job_id = self._job(0).job_id
-        request = RepriceRideRequest(courier_id="bo", job_id=job_id, ends_here=bool(end), meter_minor_units=meter)
+        request = pb.RepriceRideRequest(courier_id="bo", job_id=job_id, ends_here=bool(end), meter_minor_units=meter)
         self._try(Command(request, live=Phone(commands.PositionUpdate(*(end or HERE), self.harness.now))))
         self._report(job_id, step, cash_minor_units=cash, cash_reason="paid in the car")
 
     @rule(ahead_s=SECONDS, after_s=SECONDS)
     def reserve_a_job_and_cancel_it(self, ahead_s: int, after_s: int) -> None:
-        self.place(types_pb.JOB_KIND_RIDE, HERE, [THERE], {"pickup_after": 3600 + ahead_s}, False, (), 0)
+        self.place(pb.JOB_KIND_RIDE, HERE, [THERE], {"pickup_after": 3600 + ahead_s}, False, (), 0)
         self.wait(after_s, 0)
         self.accept_everything()
-        self._try(Command(CancelJobRequest(client_id="ann", job_id=f"job-{self.placed}")))
+        self._try(Command(pb.CancelJobRequest(client_id="ann", job_id=f"job-{self.placed}")))
 
     @rule(which=WHICH, after_s=SECONDS)
     def cancel(self, which: int, after_s: int) -> None:
         self.wait(after_s, 0)
-        self._try(Command(CancelJobRequest(client_id="ann", job_id=self._job(which).job_id)))
+        self._try(Command(pb.CancelJobRequest(client_id="ann", job_id=self._job(which).job_id)))
 
     @precondition(lambda self: not self._courier().job_ids)
     @rule(pickup=NEAR, after_s=SECONDS, gives_up=st.booleans())
     def accept_a_job_and_never_come(self, pickup: LatLng, after_s: int, gives_up: bool) -> None:
-        self.place(types_pb.JOB_KIND_RIDE, pickup, [THERE], {}, False, (), 0)
+        self.place(pb.JOB_KIND_RIDE, pickup, [THERE], {}, False, (), 0)
         self.wait(after_s, 0)
         if gives_up:
             self._report(self._job(0).job_id, "FAILED")
@@ -247,15 +232,15 @@ class Collusion(Model):
     @rule(which=WHICH)
     def tip_or_claim_an_expense(self, which: int) -> None:
         job_id = self._job(which).job_id
-        self._try(Command(AddTipRequest(client_id="ann", job_id=job_id, minor_units=700)))
+        self._try(Command(pb.AddTipRequest(client_id="ann", job_id=job_id, minor_units=700)))
         self._try(
-            Command(AddExpenseRequest(courier_id="bo", job_id=job_id, kind=job_pb.EXPENSE_KIND_TOLL, minor_units=900))
+            Command(pb.AddExpenseRequest(courier_id="bo", job_id=job_id, kind=pb.EXPENSE_KIND_TOLL, minor_units=900))
         )
 
     @precondition(lambda self: self._courier().job_ids)
     @rule()
     def fall_silent(self) -> None:
-        self._try(Command(events_pb.ContactLost(courier_id="bo", last_heard_time=timestamp(self.harness.now))))
+        self._try(Command(pb.ContactLost(courier_id="bo", last_heard_time=timestamp(self.harness.now))))
         self.harness.wait(12 * 3600)
         self._try(Command(commands.EndLostJobs(courier_id="bo")))
 
@@ -273,7 +258,7 @@ class Collusion(Model):
         if restarts:
             self.harness.restart()
         else:
-            self._try(Command(GoOfflineRequest(courier_id="bo")))
+            self._try(Command(pb.GoOfflineRequest(courier_id="bo")))
 
     @invariant()
     def the_pair_gains_no_more_than_the_hourly_floor_and_their_work(self) -> None:
@@ -299,7 +284,7 @@ class Collusion(Model):
         if isinstance(self.harness, PhoneBench):
             for job_id in list(self._courier().job_ids):
                 self._report(job_id, "FAILED")
-            self._try(Command(GoOfflineRequest(courier_id="bo")))
+            self._try(Command(pb.GoOfflineRequest(courier_id="bo")))
             self.harness.wait(15 * 86_400)
             self.the_pair_gains_no_more_than_the_hourly_floor_and_their_work()
         super().teardown()
@@ -328,7 +313,7 @@ def test_the_known_ways_to_draw_money_gain_nothing_under_any_preset(
     is_delivery = steps == NOBODY_THERE
     pair.open_market((preset, True, is_delivery))
     pair.place(
-        types_pb.JOB_KIND_DELIVERY if is_delivery else types_pb.JOB_KIND_RIDE,
+        pb.JOB_KIND_DELIVERY if is_delivery else pb.JOB_KIND_RIDE,
         pickup,
         [dropoff],
         {},
@@ -377,9 +362,9 @@ class MovingCollusion(Collusion):
         job_ids = [f"job-{self.placed + n + 1}" for n in range(jobs)]
         stops = [stop(DOOR), stop(OTHER_BANK)] * crossings
         self.placed += jobs
-        ordered = spec(START, DOOR, kind=types_pb.JOB_KIND_DELIVERY, stops=stops)
+        ordered = spec(START, DOOR, kind=pb.JOB_KIND_DELIVERY, stops=stops)
         for job_id in job_ids:
-            self._try(Command(PlaceJobRequest(client_id="ann", spec=ordered), item_id=job_id))
+            self._try(Command(pb.PlaceJobRequest(client_id="ann", spec=ordered), item_id=job_id))
             agreed = to(mode=AGREED, accepted_violations=sorted(CONSTRAINTS))
             self._try(intervention("assign_job", job_id, assignment=agreed, **BY_OPERATOR))
             self._report(job_id, "PICKED_UP")

@@ -13,12 +13,7 @@ from dispatcher.explain.timeline.subjects import get_history_person_ids
 from dispatcher.ledger.journal import COURIER
 from dispatcher.market import queries
 from dispatcher.measures.measures import Measures
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1.job_pb2 import FAULT_COURIER, GOODS_KEEPER_COURIER, GOODS_KEEPER_DEPOT, JOB_STATE_PICKED_UP
-from gig.v1.months_pb2 import CorrectShiftRequest, Shift
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
-from gig.v1.people_service_pb2 import SetProfileRequest
-from gig.v1.types_pb2 import JOB_KIND_DELIVERY
+from gig.v1 import pb
 from tests.dispatcher.market.engine.model_base import BY_OPERATOR
 from tests.dispatcher.market.engine.model_rush import NAMES, near
 from tests.dispatcher.market.engine.test_market_model import MarketModel
@@ -38,13 +33,15 @@ class EmploymentModel(MarketModel):
             return
 
         online = {"profile": courier.profile, "position": place_at(near(chance)).position}
-        self._try(Command(courier_pb.GoOnlineRequest(courier_id=name, online=online)))
+        self._try(Command(pb.GoOnlineRequest(courier_id=name, online=online)))
 
     def keep_goods(self, chance: Random) -> None:
         """End a shift with goods aboard, and let the market go on without that courier."""
-        jobs = [job for job in self._jobs() if job.state == JOB_STATE_PICKED_UP and job.kind == JOB_KIND_DELIVERY]
+        jobs = [job for job in self._jobs() if job.state == pb.JOB_STATE_PICKED_UP and job.kind == pb.JOB_KIND_DELIVERY]
         self.sleeper = chance.choice([job.courier_id for job in jobs] or NAMES)
-        self.go_offline(self.sleeper, chance.choice([GOODS_KEEPER_COURIER, GOODS_KEEPER_DEPOT]), chance.choice([0, 40]))
+        self.go_offline(
+            self.sleeper, chance.choice([pb.GOODS_KEEPER_COURIER, pb.GOODS_KEEPER_DEPOT]), chance.choice([0, 40])
+        )
         for _ in range(3):
             self.rush(chance, steps=4)
             self.goods_are_always_with_somebody()
@@ -59,14 +56,14 @@ class EmploymentModel(MarketModel):
             tariff.urgent_within.seconds = 2400
             del tariff.zone_prices[:]
             tariff.zone_prices.add(from_zone="west", amount=150)
-        self.harness.do(Command(SetPolicyRequest(operator_id="olu", policy=policy)))
+        self.harness.do(Command(pb.SetPolicyRequest(operator_id="olu", policy=policy)))
 
     def set_wage(self, chance: Random) -> None:
-        wanted = SetProfileRequest(person_id=chance.choice(NAMES), hourly_wage=chance.choice([0, 1500]))
+        wanted = pb.SetProfileRequest(person_id=chance.choice(NAMES), hourly_wage=chance.choice([0, 1500]))
         self.harness.do(Command(wanted, caller_id="olu"))
 
     def set_break(self, chance: Random) -> None:
-        request = courier_pb.SetBreakRequest(courier_id=chance.choice(NAMES), on_break=chance.random() < 0.5)
+        request = pb.SetBreakRequest(courier_id=chance.choice(NAMES), on_break=chance.random() < 0.5)
         request.occurred_time.CopyFrom(self._in(-chance.choice([0, 200])))
         self._try(Command(request))
         self.harness.wait(30)
@@ -75,7 +72,7 @@ class EmploymentModel(MarketModel):
         if held := [job for job in self._jobs() if job.courier_id]:
             job = chance.choice(held)
             progress = {"job_id": job.job_id, "step": "PROGRESS_STEP_FAILED", "reason": f"words of {job.courier_id}"}
-            self._try(Command(courier_pb.ReportProgressRequest(courier_id=job.courier_id, progress=progress)))
+            self._try(Command(pb.ReportProgressRequest(courier_id=job.courier_id, progress=progress)))
 
     def end_long_shift(self, chance: Random) -> None:
         self._try(Command(commands.EndLongShift(courier_id=chance.choice(NAMES))))
@@ -87,7 +84,7 @@ class EmploymentModel(MarketModel):
             tour = {"job_ids": one.job_ids, "as_tour": True, "assignment": assignment}
             self.reached["proposal"] += self._try(intervention("assign_job", one.job_ids[0], **tour, **BY_OPERATOR))
 
-    def timesheet(self, name: str) -> list[Shift]:
+    def timesheet(self, name: str) -> list[pb.Shift]:
         """Return the latest version of each shift of a courier."""
         log = self.harness.log
         own = (event for event in log if name in get_history_person_ids(event, event.WhichOneof("body")))
@@ -97,7 +94,7 @@ class EmploymentModel(MarketModel):
         if shifts := self.timesheet(name := chance.choice(NAMES)):
             shift = chance.choice(shifts)
             times = {"start_time": shift.start_time, "end_time": chance.choice([shift.start_time, shift.end_time])}
-            asked = CorrectShiftRequest(courier_id=name, shift_id=shift.shift_id, **times, **BY_OPERATOR)
+            asked = pb.CorrectShiftRequest(courier_id=name, shift_id=shift.shift_id, **times, **BY_OPERATOR)
             correction = commands.CorrectShift(
                 operator_id="olu", asked=asked, shifts=(shift,), until_us=self.harness.now
             )
@@ -116,7 +113,7 @@ class EmploymentModel(MarketModel):
             for end in (event.job_completed, event.job_failed, event.job_cancelled, event.job_handed_over):
                 if (end.job_id, end.courier_id) not in kept_by_job:
                     assert not any(leg.account == COURIER and wages[leg.holder_id] for leg in end.postings.legs)
-            assert not (wages[event.job_released.courier_id] and event.job_released.fault == FAULT_COURIER)
+            assert not (wages[event.job_released.courier_id] and event.job_released.fault == pb.FAULT_COURIER)
         for name, record in measures.records.couriers.items():
             accrued = record.accrued_wages if name in measures.records.online else 0
             assert record.pay.get("wages", 0) - accrued == sum(

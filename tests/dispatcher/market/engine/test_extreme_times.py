@@ -14,10 +14,7 @@ from hypothesis import strategies as st
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.market import Market, PositionDelta, queries
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from tests.sizes import costly
 from tests.support.kit import HERE, MarketHarness, spec
 
@@ -40,12 +37,12 @@ def _times(message: Message) -> Iterator[Message]:
             yield from _times(inner)
 
 
-def _harness(chosen: policy_pb.Policy, change: Callable[[Message], None]) -> MarketHarness:
+def _harness(chosen: pb.Policy, change: Callable[[Message], None]) -> MarketHarness:
     """Return two couriers and two jobs whose events are changed before the market applies them."""
     harness = MarketHarness(chosen)
     take = harness.take
 
-    def changed(events: list[events_pb.Event]) -> list[events_pb.Event]:
+    def changed(events: list[pb.Event]) -> list[pb.Event]:
         for event in events:
             if event.HasField("job_placed"):
                 change(event.job_placed.job)
@@ -55,7 +52,7 @@ def _harness(chosen: policy_pb.Policy, change: Callable[[Message], None]) -> Mar
 
     harness.take = changed  # type: ignore[method-assign]
     for courier in ("bo", "cy"):
-        harness.online(courier, HERE, capacity=types_pb.Load(persons=4, parcels=8, weight_grams=200_000))
+        harness.online(courier, HERE, capacity=pb.Load(persons=4, parcels=8, weight_grams=200_000))
     for job in ("one", "two"):
         kind = chosen.fares[0].kind
         harness.place(job, kind=kind)
@@ -105,7 +102,9 @@ def test_a_promise_beyond_the_latest_time_is_no_limit(seconds: int) -> None:
     chosen.matching.promise.keep = True
     harness = MarketHarness(chosen)
     harness.online()
-    events = harness.market.decide(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="job"), harness.now)
+    events = harness.market.decide(
+        Command(pb.PlaceJobRequest(client_id="ann", spec=spec()), item_id="job"), harness.now
+    )
     job = next(event.job_placed.job for event in events if event.HasField("job_placed"))
     job.stops[-1].before.seconds = job.promise_time.seconds = seconds
     harness.take(events)

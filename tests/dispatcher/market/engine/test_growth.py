@@ -18,9 +18,7 @@ from dispatcher.market import Market, queries
 from dispatcher.market.engine.apply import apply
 from dispatcher.market.state.market import MarketState
 from dispatcher.measures import Measures
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
-from gig.v1.rating_service_pb2 import RateJobRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, call_by, spec
 
 # Parts with a limit that these days do not reach: a number of recent values, four weeks for reminders, or
@@ -32,15 +30,17 @@ def work_a_day(harness: MarketHarness, day: int) -> None:
     """Let the courier complete a job, which its client rates, and let the client cancel another one."""
     done = f"done-{day}"
     cancelled = f"cancelled-{day}"
-    harness.do(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id=done, request_key=call_by("ann", done)))
+    harness.do(
+        Command(pb.PlaceJobRequest(client_id="ann", spec=spec()), item_id=done, request_key=call_by("ann", done))
+    )
     harness.round()
     harness.answer(harness.job(done).offer_id, "bo")
     for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
         harness.wait(400)
         harness.progress(step, done, "bo")
-    harness.do(Command(RateJobRequest(job_id=done, rater=1, rater_id="ann", stars=5)))
+    harness.do(Command(pb.RateJobRequest(job_id=done, rater=1, rater_id="ann", stars=5)))
     harness.place(cancelled)
-    harness.do(Command(CancelJobRequest(job_id=cancelled, client_id="ann")))
+    harness.do(Command(pb.CancelJobRequest(job_id=cancelled, client_id="ann")))
 
 
 def sizes(part: object, path: str) -> dict[str, int]:
@@ -65,7 +65,7 @@ def test_no_part_of_the_state_the_snapshot_or_the_measures_grows_with_the_days()
     for day in range(10):
         harness.online("bo")
         work_a_day(harness, day)
-        harness.do(Command(GoOfflineRequest(courier_id="bo", offline={"reason": "home"})))
+        harness.do(Command(pb.GoOfflineRequest(courier_id="bo", offline={"reason": "home"})))
         for event in harness.log[measures.sequence :]:
             apply(state, event)
             measures.apply(event)
@@ -113,7 +113,7 @@ def test_a_hidden_rating_and_its_idempotency_key_take_less_than_a_kilobyte(sourc
     harness = MarketHarness()
     harness.online("bo")
     harness.serve()
-    request = RateJobRequest(job_id="job", rater=1, rater_id="ann", stars=5)
+    request = pb.RateJobRequest(job_id="job", rater=1, rater_id="ann", stars=5)
     (event,) = harness.do(Command(request, request_key=call_by("ann", "rating")))
 
     def build_market() -> Market:

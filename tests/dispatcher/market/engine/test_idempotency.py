@@ -12,7 +12,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import RequestReused
 from dispatcher.core.ids import pack, unpack
 from dispatcher.market import Market
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
+from gig.v1 import pb
 from services.calls.contract import METHODS
 from tests.support.kit import START, MarketHarness, call_by, spec
 
@@ -74,7 +74,7 @@ def test_a_market_without_a_secret_gets_one_when_it_resumes() -> None:
 def test_a_request_id_cannot_be_used_again_for_other_content() -> None:
     harness = MarketHarness()
     harness.do(
-        Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="job", request_key=call_by("ann", "1", 7))
+        Command(pb.PlaceJobRequest(client_id="ann", spec=spec()), item_id="job", request_key=call_by("ann", "1", 7))
     )
     assert harness.market.find_subject(call_by("ann", "1", 7)) == "job"
     with pytest.raises(RequestReused):
@@ -98,7 +98,7 @@ def test_each_call_has_one_effect_for_its_caller(calls) -> None:
     for place, (caller_id, request_id, restart) in enumerate(calls):
         request = call_by(caller_id, request_id)
         events = harness.do(
-            Command(PlaceJobRequest(client_id=caller_id, spec=spec()), item_id=f"job {place}", request_key=request)
+            Command(pb.PlaceJobRequest(client_id=caller_id, spec=spec()), item_id=f"job {place}", request_key=request)
         )
         assert bool(events) == ((caller_id, request_id) not in done)
         done.add((caller_id, request_id))
@@ -107,7 +107,7 @@ def test_each_call_has_one_effect_for_its_caller(calls) -> None:
         job = harness.job(harness.market.find_subject(request) or "")
         assert job.client_id == caller_id
         cancel = Command(
-            CancelJobRequest(job_id=job.job_id, client_id=caller_id),
+            pb.CancelJobRequest(job_id=job.job_id, client_id=caller_id),
             request_key=call_by(caller_id, request_id, method="JobService/CancelJob"),
         )
         assert bool(harness.do(cancel)) == bool(events)

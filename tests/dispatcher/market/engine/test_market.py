@@ -10,13 +10,7 @@ from dispatcher.core.errors import InvalidField, NotFound, NotYours, RequestReus
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.languages.reasons import format_record_reason
 from dispatcher.market import queries
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest, SetZonesRequest
-from gig.v1.rating_service_pb2 import RateJobRequest
+from gig.v1 import pb
 from tests.support.floors import shift_floor
 from tests.support.kit import HERE, THERE, MarketHarness, call_by, spec
 
@@ -41,7 +35,7 @@ def test_an_offer_is_complete_and_has_a_reason() -> None:
     harness.online("bo", HERE)
     harness.online("cy", THERE)
     harness.online("far", FAR)
-    harness.online("walker", HERE, vehicle_type=types_pb.VEHICLE_TYPE_FOOT)
+    harness.online("walker", HERE, vehicle_type=pb.VEHICLE_TYPE_FOOT)
     harness.place()
 
     _, made = harness.round()
@@ -53,7 +47,7 @@ def test_an_offer_is_complete_and_has_a_reason() -> None:
     assert job.trip_distance_metres > 0
     assert job.trip_duration.seconds > 0
     assert job.destination_area
-    assert [stop.purpose for stop in offer.plan] == [job_pb.STOP_PURPOSE_PICKUP, job_pb.STOP_PURPOSE_DROPOFF]
+    assert [stop.purpose for stop in offer.plan] == [pb.STOP_PURPOSE_PICKUP, pb.STOP_PURPOSE_DROPOFF]
     assert offer.make_time.seconds <= offer.plan[0].expected_time.seconds < offer.plan[1].expected_time.seconds
     assert offer.policy_version == 1
     assert offer.expire_time.seconds - offer.make_time.seconds == 20
@@ -82,7 +76,7 @@ def test_an_offer_does_not_contain_the_exact_dropoff() -> None:
         (lambda harness, offer: harness.answer(offer), "OFFER_ACCEPTED"),
         (lambda harness, offer: harness.answer(offer, accept=False), "OFFER_DECLINED"),
         (
-            lambda harness, _offer: harness.do(Command(CancelJobRequest(job_id="job", client_id="ann"))),
+            lambda harness, _offer: harness.do(Command(pb.CancelJobRequest(job_id="job", client_id="ann"))),
             "OFFER_WITHDRAWN",
         ),
     ],
@@ -143,7 +137,7 @@ def test_a_declined_job_is_offered_again_after_the_policys_wait() -> None:
 def test_going_offline_before_the_pickup_returns_the_job_to_the_queue() -> None:
     harness = MarketHarness()
     harness.assign()
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     assert harness.state() == "QUEUED"
     assert harness.courier_state() == "OFFLINE"
 
@@ -152,7 +146,7 @@ def test_going_offline_after_the_pickup_ends_the_shift_with_the_job() -> None:
     harness = MarketHarness()
     harness.assign()
     harness.progress("PICKED_UP")
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     assert harness.state() == "PICKED_UP"
     assert queries.courier(harness.market, "bo").closing
     harness.progress("COMPLETED")
@@ -172,7 +166,7 @@ def test_a_job_that_is_given_up_returns_to_the_queue_or_fails_after_the_pickup()
     assert harness.state() == "FAILED"
     legs = harness.log[-1].job_failed.postings.legs
     assert sum(leg.minor_units for leg in legs) == 0
-    assert all(leg.account != types_pb.ACCOUNT_CLIENT for leg in legs)
+    assert all(leg.account != pb.ACCOUNT_CLIENT for leg in legs)
     assert queries.courier(harness.market, "bo").shift_pay_minor_units > 0
 
 
@@ -198,18 +192,18 @@ def test_a_scheduled_job_joins_the_queue_at_its_lead_time() -> None:
 def test_a_quote_holds_its_price_and_then_expires() -> None:
     harness = MarketHarness()
     trip = spec(dropoff=(40.80, -73.95))
-    harness.do(Command(QuoteJobRequest(client_id="ann", spec=trip), item_id="q1"))
+    harness.do(Command(pb.QuoteJobRequest(client_id="ann", spec=trip), item_id="q1"))
     quoted = harness.job("q1").fare.total.minor_units
     dearer = policy.load("plain")
     dearer.fares[0].base += 1000
-    harness.do(Command(SetPolicyRequest(policy=dearer, operator_id="op")))
-    harness.do(Command(PlaceJobRequest(quote_id="q1", client_id="ann")))
+    harness.do(Command(pb.SetPolicyRequest(policy=dearer, operator_id="op")))
+    harness.do(Command(pb.PlaceJobRequest(quote_id="q1", client_id="ann")))
     assert harness.job("q1").fare.total.minor_units == quoted
-    harness.do(Command(QuoteJobRequest(client_id="ann", spec=trip), item_id="q2"))
+    harness.do(Command(pb.QuoteJobRequest(client_id="ann", spec=trip), item_id="q2"))
     assert harness.job("q2").fare.total.minor_units == quoted + 1000
     harness.now += 300 * SECOND
     with pytest.raises(WrongState) as refused:
-        harness.do(Command(PlaceJobRequest(quote_id="q2", client_id="ann")))
+        harness.do(Command(pb.PlaceJobRequest(quote_id="q2", client_id="ann")))
     assert refused.value.reason == "QUOTE_EXPIRED"
 
 
@@ -217,7 +211,7 @@ def test_a_quote_holds_its_price_and_then_expires() -> None:
 def test_a_quote_expires_no_later_than_the_arrival_that_it_asks_for(within_s: int | None, valid_s: int) -> None:
     harness = MarketHarness()
     more = {} if within_s is None else {"dropoff_before": timestamp(harness.now + within_s * SECOND)}
-    harness.do(Command(QuoteJobRequest(client_id="ann", spec=spec(**more)), item_id="q"))
+    harness.do(Command(pb.QuoteJobRequest(client_id="ann", spec=spec(**more)), item_id="q"))
     assert timestamp_us(harness.job("q").quote_expire_time) == harness.now + valid_s * SECOND
 
 
@@ -227,7 +221,7 @@ def test_a_late_cancellation_pays_the_courier_and_an_early_one_is_free() -> None
     for harness, wait in ((early, 60), (late, 121)):
         harness.assign()
         harness.wait(wait)
-        harness.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
+        harness.do(Command(pb.CancelJobRequest(job_id="job", client_id="ann")))
         assert harness.courier_state() == "FREE"
     assert not early.log[-1].job_cancelled.postings.legs
     assert queries.courier(late.market, "bo").shift_pay_minor_units == 500
@@ -239,7 +233,7 @@ def test_a_pay_floor_raises_the_pay_of_a_shift_and_shows_the_calculation() -> No
     harness = MarketHarness(chosen)
     harness.online()
     harness.wait(3600)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     top_up = harness.log[-1].courier_offline.top_up
     assert top_up.minor_units == 2100
     assert format_record_reason(top_up) == "hourly guarantee: $21.00/h × 1 h online − $0.00 earned"
@@ -248,23 +242,28 @@ def test_a_pay_floor_raises_the_pay_of_a_shift_and_shows_the_calculation() -> No
 def test_a_repeated_request_changes_nothing_and_a_reused_id_is_refused() -> None:
     harness = MarketHarness()
     request = call_by("ann", "1", 11)
-    harness.do(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="job", request_key=request))
+    harness.do(Command(pb.PlaceJobRequest(client_id="ann", spec=spec()), item_id="job", request_key=request))
     assert (
-        harness.do(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="other", request_key=request)) == []
+        harness.do(Command(pb.PlaceJobRequest(client_id="ann", spec=spec()), item_id="other", request_key=request))
+        == []
     )
     assert harness.market.find_subject(request) == "job"
     with pytest.raises(RequestReused):
         harness.do(
-            Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="job", request_key=call_by("ann", "1", 12))
+            Command(
+                pb.PlaceJobRequest(client_id="ann", spec=spec()), item_id="job", request_key=call_by("ann", "1", 12)
+            )
         )
 
 
 def test_ended_jobs_leave_memory_after_the_policys_time() -> None:
     harness = MarketHarness()
-    harness.do(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="job", request_key=call_by("ann", "1")))
+    harness.do(
+        Command(pb.PlaceJobRequest(client_id="ann", spec=spec()), item_id="job", request_key=call_by("ann", "1"))
+    )
     call = call_by("ann", "1")
     assert harness.market.find_subject(call) == "job"
-    harness.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
+    harness.do(Command(pb.CancelJobRequest(job_id="job", client_id="ann")))
     harness.now += 3601 * SECOND
     harness.place("next")
     assert "job" not in queries.jobs(harness.market)
@@ -278,7 +277,7 @@ def test_client_and_courier_can_rate_a_job_once_each() -> None:
         harness.progress(step)
 
     def rate(rater_id: str, rater: str) -> None:
-        harness.do(Command(RateJobRequest(job_id="job", rater=rater, rater_id=rater_id, stars=4)))
+        harness.do(Command(pb.RateJobRequest(job_id="job", rater=rater, rater_id=rater_id, stars=4)))
 
     rate("ann", "ACTOR_CLIENT")
     rate("bo", "ACTOR_COURIER")
@@ -292,11 +291,11 @@ def test_client_and_courier_can_rate_a_job_once_each() -> None:
 @pytest.mark.parametrize(
     ("command", "error"),
     [
-        (Command(CancelJobRequest(job_id="none", client_id="ann")), NotFound),
-        (Command(CancelJobRequest(job_id="job", client_id="eve")), NotYours),
-        (Command(GoOfflineRequest(courier_id="none")), NotFound),
-        (Command(PlaceJobRequest(quote_id="job", client_id="ann")), WrongState),
-        (Command(SetZonesRequest(geojson="{", operator_id="op")), InvalidField),
+        (Command(pb.CancelJobRequest(job_id="none", client_id="ann")), NotFound),
+        (Command(pb.CancelJobRequest(job_id="job", client_id="eve")), NotYours),
+        (Command(pb.GoOfflineRequest(courier_id="none")), NotFound),
+        (Command(pb.PlaceJobRequest(quote_id="job", client_id="ann")), WrongState),
+        (Command(pb.SetZonesRequest(geojson="{", operator_id="op")), InvalidField),
     ],
 )
 def test_an_invalid_command_is_refused_without_a_change(command, error) -> None:
@@ -328,7 +327,7 @@ def test_a_courier_comes_online_once_and_keeps_the_number() -> None:
     harness.online()
     with pytest.raises(WrongState):
         harness.online()
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     harness.online("cy")
     harness.online("bo")
     assert queries.courier_numbers(harness.market, ["bo", "cy"]).tolist() == [1, 2]
@@ -342,7 +341,7 @@ def test_a_stale_pair_makes_no_offer() -> None:
     harness.online()
     harness.place()
     opened = harness.market.open_round(PositionDelta.none(), harness.now)
-    harness.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
+    harness.do(Command(pb.CancelJobRequest(job_id="job", client_id="ann")))
     events = harness.market.settle(opened, solve(opened.problem), harness.now)
     assert [event.WhichOneof("body") for event in events] == ["round_settled"]
     assert events[0].round_settled.overtaken == 1
@@ -360,7 +359,7 @@ REPORTED = {
 
 
 def test_each_reported_step_advances_the_job() -> None:
-    names = {name.removeprefix("PROGRESS_STEP_") for name in courier_pb.ProgressStep.keys()}  # noqa: SIM118 - an enum
+    names = {name.removeprefix("PROGRESS_STEP_") for name in pb.ProgressStep.keys()}  # noqa: SIM118 - an enum
     # The steps after a failed stop are in test_after_nobody_there.py.
     assert names - {"UNSPECIFIED", "TRY_AGAIN", "RETURN"} == REPORTED.keys()
     for step, (before, after) in REPORTED.items():
@@ -378,15 +377,15 @@ def test_a_policy_with_a_notice_period_takes_effect_at_its_time() -> None:
     harness = MarketHarness(chosen)
     tomorrow = harness.now + 86_400_000_000
     early = Command(
-        SetPolicyRequest(policy=policy.load("fairwork"), operator_id="olu", effective_time=timestamp(tomorrow))
+        pb.SetPolicyRequest(policy=policy.load("fairwork"), operator_id="olu", effective_time=timestamp(tomorrow))
     )
     with pytest.raises(InvalidField, match="at least 14 d from now"):
         harness.do(early)
     with pytest.raises(InvalidField, match="past"):
         harness.do(
-            Command(SetPolicyRequest(policy=chosen, operator_id="olu", effective_time=timestamp(harness.now - 1)))
+            Command(pb.SetPolicyRequest(policy=chosen, operator_id="olu", effective_time=timestamp(harness.now - 1)))
         )
-    harness.do(Command(SetPolicyRequest(policy=policy.load("fairwork"), operator_id="olu")))
+    harness.do(Command(pb.SetPolicyRequest(policy=policy.load("fairwork"), operator_id="olu")))
     announced = queries.announced_policy(harness.market)
     assert announced.policy.name == "fairwork"
     harness.wait(14 * 86_400 - 1)

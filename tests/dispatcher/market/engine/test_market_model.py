@@ -23,30 +23,7 @@ from dispatcher.market.job_model.stops import DROPOFF_ID, PICKUP_ID
 from dispatcher.policy import load
 from dispatcher.pricing.prices import CALLED_OFF
 from geo.travel.roads.model import Roads
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import (
-    AnswerOfferRequest,
-    GoOfflineRequest,
-    GoOnlineRequest,
-    ReportProgressRequest,
-    RepriceRideRequest,
-)
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
-from gig.v1.operations_service_pb2 import (
-    AdmitCourierRequest,
-    Assignment,
-    PauseIntakeRequest,
-    ResumeIntakeRequest,
-    SuspendAdmissionRequest,
-)
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest, SetPolicyRequest
-from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
+from gig.v1 import pb
 from matching.solve.round import solve
 from tests.dispatcher.market.engine.model_base import BY_OPERATOR, CONSTRAINTS
 from tests.dispatcher.market.engine.model_changes import KINDS, NEAR, Wish
@@ -62,7 +39,7 @@ from tests.support.zones import collection
 REVIEWERS = st.sampled_from(["ria", "sam", "tia", "olu"])
 COURIERS = st.sampled_from([f"courier-{index}" for index in range(6)])
 STEPS = st.sampled_from(["ARRIVED", "PICKED_UP", "COMPLETED", "FAILED", "NO_SHOW"])
-CAR = types_pb.VEHICLE_TYPE_CAR
+CAR = pb.VEHICLE_TYPE_CAR
 CLOCKS = ("waiting", "to_pickup", "at_pickup", "with_job")
 
 
@@ -113,40 +90,40 @@ class MarketModel(DoorRules, SeriesRules):
         job_id = f"job-{self.count}"
         wanted = spec(pickup, dropoff, kind=1 + self.count % 2, pays_cash=self.count % 3 == 0)
         # One person gets on at the pickup and off at the first stop.
-        off = types_pb.Load(persons=1)
-        one = types_pb.Load(persons=1)
+        off = pb.Load(persons=1)
+        one = pb.Load(persons=1)
         for place, joins, opens_s in between:
             after = None if opens_s is None else timestamp(self.harness.now + (later + opens_s) * SECOND)
             wanted.load.CopyFrom(one)
-            wanted.stops.append(stop(place, loaded=types_pb.Load(persons=joins), unloaded=off, after=after))
-            off = types_pb.Load(persons=joins)
+            wanted.stops.append(stop(place, loaded=pb.Load(persons=joins), unloaded=off, after=after))
+            off = pb.Load(persons=joins)
         if later:
             wanted.pickup_after.CopyFrom(timestamp(self.harness.now + later * SECOND))
-        ask = QuoteJobRequest if quote else PlaceJobRequest
+        ask = pb.QuoteJobRequest if quote else pb.PlaceJobRequest
         self._try(Command(ask(client_id="ann", spec=wanted), job_id, request_key=call_by("ann", job_id, self.count)))
         return multiple(job_id)
 
     @rule(job=jobs)
     def accept_quote(self, job):
-        self._try(Command(PlaceJobRequest(quote_id=job, client_id="ann")))
+        self._try(Command(pb.PlaceJobRequest(quote_id=job, client_id="ann")))
 
     @rule(job=consumes(jobs))
     def cancel(self, job):
-        self._try(Command(CancelJobRequest(job_id=job, client_id="ann")))
+        self._try(Command(pb.CancelJobRequest(job_id=job, client_id="ann")))
 
     @rule(courier=COURIERS, at=NEAR, vehicle=st.sampled_from([CAR, 1, 4]))
     def go_online(self, courier, at, vehicle):
-        online = courier_pb.GoOnline(
-            profile=courier_pb.CourierProfile(vehicle_type=vehicle),
-            position=types_pb.Position(latitude=at[0], longitude=at[1]),
+        online = pb.GoOnline(
+            profile=pb.CourierProfile(vehicle_type=vehicle),
+            position=pb.Position(latitude=at[0], longitude=at[1]),
         )
-        self._try(Command(GoOnlineRequest(courier_id=courier, online=online)))
+        self._try(Command(pb.GoOnlineRequest(courier_id=courier, online=online)))
 
-    @rule(courier=COURIERS, keeper=st.sampled_from(job_pb.GoodsKeeper.values()), late_s=st.sampled_from([0, 600]))
+    @rule(courier=COURIERS, keeper=st.sampled_from(pb.GoodsKeeper.values()), late_s=st.sampled_from([0, 600]))
     def go_offline(self, courier, keeper, late_s):
         tap_time = timestamp(self.harness.now - late_s * SECOND) if late_s else None
-        offline = courier_pb.GoOffline(goods_keeper=keeper, occurred_time=tap_time)
-        self._try(Command(GoOfflineRequest(courier_id=courier, offline=offline)))
+        offline = pb.GoOffline(goods_keeper=keeper, occurred_time=tap_time)
+        self._try(Command(pb.GoOfflineRequest(courier_id=courier, offline=offline)))
 
     @rule(seconds=st.sampled_from([0, 1, 5, 19, 20, 60, 301, 1300, 4000]))
     def time_passes(self, seconds):
@@ -160,8 +137,8 @@ class MarketModel(DoorRules, SeriesRules):
     def answer(self, courier, accept, twice):
         offers = [offer for offer in queries.offers(self.harness.market).values() if offer.courier_id == courier]
         for offer in offers * (2 if twice else 1):
-            answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=1 if accept else 2)
-            self._try(Command(AnswerOfferRequest(courier_id=courier, answer=answer)))
+            answer = pb.OfferAnswer(offer_id=offer.offer_id, answer=1 if accept else 2)
+            self._try(Command(pb.AnswerOfferRequest(courier_id=courier, answer=answer)))
 
     @rule(courier=COURIERS, step=STEPS, late_s=st.sampled_from([None, None, -100, 0, 7, 300, 5000, 90_000]))
     def progress(self, courier, step, late_s):
@@ -169,30 +146,30 @@ class MarketModel(DoorRules, SeriesRules):
         held = queries.couriers(self.harness.market).get(courier)
         if held is not None and held.plan:
             first = held.plan[0]
-            progress = courier_pb.Progress(job_id=first.job_id, step=f"PROGRESS_STEP_{step}", stop=first.stop_id)
+            progress = pb.Progress(job_id=first.job_id, step=f"PROGRESS_STEP_{step}", stop=first.stop_id)
             progress.reason = f"words of {courier}"
             if late_s is not None:
                 progress.occurred_time.CopyFrom(timestamp(self.harness.now - late_s * SECOND))
-            self._try(Command(ReportProgressRequest(courier_id=courier, progress=progress)))
+            self._try(Command(pb.ReportProgressRequest(courier_id=courier, progress=progress)))
 
     @rule(end=st.none() | NEAR, meter=st.sampled_from([None, 0, 900, 9000]), cash=st.sampled_from([None, 500, 12_000]))
     def drivers_price_rides_again(self, end, meter, cash):
         """With ``cash``, they also take that much for the fare and complete the ride."""
         live = Phone(end and commands.PositionUpdate(*end, self.harness.now))
-        for job in [job for job in self._jobs() if job.state == job_pb.JOB_STATE_PICKED_UP]:
+        for job in [job for job in self._jobs() if job.state == pb.JOB_STATE_PICKED_UP]:
             ids = {"job_id": job.job_id, "courier_id": job.courier_id}
-            self._try(Command(RepriceRideRequest(ends_here=bool(end), meter_minor_units=meter, **ids), live=live))
-            if cash and job.kind == types_pb.JOB_KIND_RIDE:
+            self._try(Command(pb.RepriceRideRequest(ends_here=bool(end), meter_minor_units=meter, **ids), live=live))
+            if cash and job.kind == pb.JOB_KIND_RIDE:
                 taken = cash + job.stops[-1].collect_minor_units
                 with contextlib.suppress(DispatchError):
                     self.harness.progress("COMPLETED", cash_minor_units=taken, cash_reason="in the car", **ids)
 
-    @rule(courier=COURIERS, what=st.sampled_from([commands.EndLostJobs, events_pb.ContactRegained]))
+    @rule(courier=COURIERS, what=st.sampled_from([commands.EndLostJobs, pb.ContactRegained]))
     def contact(self, courier, what):
         """Lose contact with a phone. Later its jobs end, or contact returns."""
         known = queries.couriers(self.harness.market).get(courier)
         if known is None or not known.HasField("silent_since"):
-            self._try(Command(events_pb.ContactLost(courier_id=courier, last_heard_time=timestamp(self.harness.now))))
+            self._try(Command(pb.ContactLost(courier_id=courier, last_heard_time=timestamp(self.harness.now))))
         else:
             self._try(Command(what(courier_id=courier)))
 
@@ -205,20 +182,22 @@ class MarketModel(DoorRules, SeriesRules):
     def rate(self, job, stars, by_client, tags):
         kept = queries.jobs(self.harness.market).get(job)
         rater = "ann" if by_client or kept is None else kept.courier_id
-        side = job_pb.ACTOR_CLIENT if by_client else job_pb.ACTOR_COURIER
-        rating = rating_pb.RateJobRequest(job_id=job, rater=side, rater_id=rater, stars=stars, tags=tags)
+        side = pb.ACTOR_CLIENT if by_client else pb.ACTOR_COURIER
+        rating = pb.RateJobRequest(job_id=job, rater=side, rater_id=rater, stars=stars, tags=tags)
         self._try(Command(rating))
 
     @rule(job=jobs)
     def tip(self, job):
-        self._try(Command(AddTipRequest(client_id="ann", job_id=job, minor_units=100)))
+        self._try(Command(pb.AddTipRequest(client_id="ann", job_id=job, minor_units=100)))
 
     @rule(courier=COURIERS, kind=st.sampled_from([1, 2]), amount=st.integers(1, 3000))
     def pay_toll(self, courier, kind, amount):
         held = queries.couriers(self.harness.market).get(courier)
         if held is not None:
             for job_id in held.job_ids[:1]:
-                self._try(Command(AddExpenseRequest(courier_id=courier, job_id=job_id, kind=kind, minor_units=amount)))
+                self._try(
+                    Command(pb.AddExpenseRequest(courier_id=courier, job_id=job_id, kind=kind, minor_units=amount))
+                )
 
     @rule(target=jobs, courier=COURIERS, pickup=NEAR, dropoff=NEAR)
     def operator_gives_new_job(self, courier, pickup, dropoff):
@@ -253,9 +232,9 @@ class MarketModel(DoorRules, SeriesRules):
 
     @rule(job=jobs, courier=COURIERS, agreed=st.booleans(), accepts=st.booleans(), again=st.booleans())
     def operator_assigns(self, job, courier, agreed, accepts, again):
-        assignment = Assignment(
+        assignment = pb.Assignment(
             courier_id=courier,
-            mode=transparency_pb.ASSIGNMENT_MODE_AGREED if agreed else transparency_pb.ASSIGNMENT_MODE_OFFER,
+            mode=pb.ASSIGNMENT_MODE_AGREED if agreed else pb.ASSIGNMENT_MODE_OFFER,
             evidence="on the phone",
             accepted_violations=CONSTRAINTS if accepts else frozenset(),
         )
@@ -303,19 +282,19 @@ class MarketModel(DoorRules, SeriesRules):
     @rule(courier=COURIERS, days=st.sampled_from([1, 14, 15]), suspend=st.booleans())
     def operator_admits(self, courier, days, suspend):
         expires = timestamp(self.harness.now + days * 86_400 * SECOND)
-        document = courier_pb.CourierDocument(kind="licence", reference="D-1", expire_time=expires)
-        self._try(Command(AdmitCourierRequest(courier_id=courier, documents=(document,), **BY_OPERATOR)))
+        document = pb.CourierDocument(kind="licence", reference="D-1", expire_time=expires)
+        self._try(Command(pb.AdmitCourierRequest(courier_id=courier, documents=(document,), **BY_OPERATOR)))
         if suspend:
-            self._try(Command(SuspendAdmissionRequest(courier_id=courier, **BY_OPERATOR)))
+            self._try(Command(pb.SuspendAdmissionRequest(courier_id=courier, **BY_OPERATOR)))
 
     @rule(seconds=st.sampled_from([60, 4000]), resume=st.booleans())
     def operator_pauses_intake(self, seconds, resume):
         if resume:
-            self._try(Command(ResumeIntakeRequest(zone="west", **BY_OPERATOR)))
+            self._try(Command(pb.ResumeIntakeRequest(zone="west", **BY_OPERATOR)))
         else:
             self._try(
                 Command(
-                    PauseIntakeRequest(
+                    pb.PauseIntakeRequest(
                         zone="west", until_time=timestamp(self.harness.now + seconds * SECOND), **BY_OPERATOR
                     )
                 )
@@ -345,19 +324,19 @@ class MarketModel(DoorRules, SeriesRules):
 
     @rule(courier=COURIERS)
     def ask_about(self, courier):
-        self._try(Command(OpenReviewRequest(operator_id="olu", subject_id=courier, statement="a complaint")))
+        self._try(Command(pb.OpenReviewRequest(operator_id="olu", subject_id=courier, statement="a complaint")))
 
     @rule(reviewer=REVIEWERS, overturn=st.booleans(), level=st.sampled_from([2, 4, 5]))
     def review(self, reviewer, overturn, level):
-        self._try(Command(ClaimReviewRequest(reviewer_id=reviewer)))
+        self._try(Command(pb.ClaimReviewRequest(reviewer_id=reviewer)))
         open_reviews = queries.reviews(self.harness.market).values()
         held = next((kept for kept in open_reviews if kept.claimed_by == reviewer), None)
         if held is not None:
-            standing = held.kind == transparency_pb.REVIEW_KIND_STANDING
-            outcome = transparency_pb.REVIEW_OUTCOME_OVERTURNED if overturn else transparency_pb.REVIEW_OUTCOME_UPHELD
+            standing = held.kind == pb.REVIEW_KIND_STANDING
+            outcome = pb.REVIEW_OUTCOME_OVERTURNED if overturn else pb.REVIEW_OUTCOME_UPHELD
             self._try(
                 Command(
-                    DecideReviewRequest(
+                    pb.DecideReviewRequest(
                         reviewer_id=reviewer,
                         review_id=held.review_id,
                         outcome=outcome,
@@ -373,7 +352,7 @@ class MarketModel(DoorRules, SeriesRules):
         chosen = load(policy)
         chosen.ClearField("notice_period")
         effective = self.harness.now + notice * SECOND
-        self._try(Command(SetPolicyRequest(policy=chosen, operator_id="olu", effective_time=timestamp(effective))))
+        self._try(Command(pb.SetPolicyRequest(policy=chosen, operator_id="olu", effective_time=timestamp(effective))))
 
     @rule()
     def solve_while_the_market_moves_on(self):
@@ -384,7 +363,7 @@ class MarketModel(DoorRules, SeriesRules):
             return
         assignment = solve(opened.problem)
         for courier in list(queries.couriers(harness.market))[::2]:
-            self._try(Command(GoOfflineRequest(courier_id=courier)))
+            self._try(Command(pb.GoOfflineRequest(courier_id=courier)))
         harness.wait(30)
         events = harness.market.settle(opened, assignment, harness.now)
         harness.market.apply(events)
@@ -395,7 +374,7 @@ class MarketModel(DoorRules, SeriesRules):
         market = self.harness.market
         check_records_agree(market)
         for courier_id, courier in queries.couriers(market).items():
-            if courier.offer_id and courier.state == courier_pb.COURIER_STATE_OFFERED:
+            if courier.offer_id and courier.state == pb.COURIER_STATE_OFFERED:
                 assert queries.offers(market)[courier.offer_id].courier_id == courier_id
         for job in queries.jobs(market).values():
             if job.state in TERMINAL:
@@ -410,27 +389,27 @@ class MarketModel(DoorRules, SeriesRules):
         kinds = {event.job_placed.job.job_id: event.job_placed.job.kind for event in self.harness.log}
         delivered_late = {event.lost_job_completed.job.job_id for event in self.harness.log}
         for failed in (event.job_failed for event in self.harness.log if event.HasField("job_failed")):
-            if kinds[failed.job_id] == types_pb.JOB_KIND_DELIVERY:
+            if kinds[failed.job_id] == pb.JOB_KIND_DELIVERY:
                 assert failed.returned or (failed.goods_left and failed.reason) or failed.job_id in delivered_late
 
         for job in queries.jobs(self.harness.market).values():
-            is_held = job.state == job_pb.JOB_STATE_PICKED_UP
+            is_held = job.state == pb.JOB_STATE_PICKED_UP
             assert bool(job.kept.keeper) == (is_held and self.harness.courier_state(job.courier_id) == "OFFLINE")
-            assert not job.kept.keeper or job.kind == types_pb.JOB_KIND_DELIVERY
+            assert not job.kept.keeper or job.kind == pb.JOB_KIND_DELIVERY
 
     @invariant()
     def the_clocks_of_a_shift_add_up(self):
         """All time online belongs to exactly one phase, including the current one."""
         for courier_id, courier in queries.couriers(self.harness.market).items():
             view = self.harness.market.courier_view(courier_id)
-            if courier.state != courier_pb.COURIER_STATE_OFFLINE:
+            if courier.state != pb.COURIER_STATE_OFFLINE:
                 spent = sum(getattr(view.shift, name).ToMicroseconds() for name in CLOCKS)
                 assert spent == self.harness.market.time_us - courier.online_time.ToMicroseconds()
 
     @invariant()
     def nobody_is_barred_but_by_a_human(self):
         for account in self.harness.market.snapshot().accounts:
-            if account.level in (policy_pb.STANDING_LEVEL_RESTRICTED, policy_pb.STANDING_LEVEL_ENDED):
+            if account.level in (pb.STANDING_LEVEL_RESTRICTED, pb.STANDING_LEVEL_ENDED):
                 assert account.change.decided_by
                 assert account.change.reason
 
@@ -502,7 +481,7 @@ def test_closed_doors_lead_to_attempts_returns_corrections_and_handovers(size):
         *(f"nobody there by the {by}" for by in REPORTERS),
         *(f"{name} corrected" for name in ("failed stop", "second attempt", "return")),
         *(f"handover before the {name}" for name in ("drop-off", "second attempt", "return")),
-        *{*job_pb.JobOutcome.keys()} - {"JOB_OUTCOME_TAKEN_BACK"},  # only a correction at the desk leads to that
+        *{*pb.JobOutcome.keys()} - {"JOB_OUTCOME_TAKEN_BACK"},  # only a correction at the desk leads to that
         "attempt with cash and code",
     }
     reached = Counter()

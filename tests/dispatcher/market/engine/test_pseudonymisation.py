@@ -19,13 +19,7 @@ from dispatcher.log.privacy.erasure import redact
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.apply import _APPLIERS
 from dispatcher.measures import Measures
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest, ReportProgressRequest
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest, SetBlockRequest
-from gig.v1.rating_service_pb2 import RateJobRequest
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, call_by, place_at, spec
 
 PSEUDONYM = "erased-0123456789abcdef"
@@ -53,12 +47,12 @@ JOBS = ("job-1", "corp", "job-2", "USD", "job-3", "job-4", "corp:eve", "job-5", 
 NAME = st.sampled_from(NAMES)
 JOB = st.sampled_from(JOBS)
 METHODS = {
-    PlaceJobRequest: "JobService/PlaceJob",
-    CancelJobRequest: "JobService/CancelJob",
-    GoOnlineRequest: "CourierService/GoOnline",
-    GoOfflineRequest: "CourierService/GoOffline",
-    RateJobRequest: "RatingService/RateJob",
-    ReportProgressRequest: "CourierService/ReportProgress",
+    pb.PlaceJobRequest: "JobService/PlaceJob",
+    pb.CancelJobRequest: "JobService/CancelJob",
+    pb.GoOnlineRequest: "CourierService/GoOnline",
+    pb.GoOfflineRequest: "CourierService/GoOffline",
+    pb.RateJobRequest: "RatingService/RateJob",
+    pb.ReportProgressRequest: "CourierService/ReportProgress",
 }
 STEPS = st.one_of(
     st.tuples(st.just("place"), NAME, JOB),
@@ -118,7 +112,7 @@ class Script:
                 label = f"{arguments[0]}'s door"
                 wanted = spec()
                 wanted.pickup.label = label
-                self.do(PlaceJobRequest, job_id, client_id=names[0], spec=wanted)
+                self.do(pb.PlaceJobRequest, job_id, client_id=names[0], spec=wanted)
             elif kind == "serve":
                 self.serve(names[0], names[1], str(arguments[2]))
             elif kind == "accept":
@@ -126,11 +120,11 @@ class Script:
             elif kind == "give up":
                 self.give_up(names[0], names[1], str(arguments[2]))
             elif kind == "cancel":
-                self.do(CancelJobRequest, job_id=arguments[1], client_id=names[0], reason="late")
+                self.do(pb.CancelJobRequest, job_id=arguments[1], client_id=names[0], reason="late")
             elif kind == "online":
                 self.online(names[0])
             elif kind == "offline":
-                self.do(GoOfflineRequest, courier_id=names[0], offline={"reason": "tired"})
+                self.do(pb.GoOfflineRequest, courier_id=names[0], offline={"reason": "tired"})
             elif kind == "decline":
                 harness.round()
                 offer_id = queries.courier(harness.market, names[0]).offer_id
@@ -139,29 +133,27 @@ class Script:
                 self.rate(names[0], str(arguments[1]), arguments[2])
             elif kind == "block":
                 fields = {"client_id": names[0], "courier_id": names[1], "operator_id": names[2]}
-                self.do(SetBlockRequest, blocked=True, reason="asked", **fields)
+                self.do(pb.SetBlockRequest, blocked=True, reason="asked", **fields)
             elif kind == "open":
                 fields = {"operator_id": names[0], "subject_id": names[1], "statement": "look"}
-                self.do(OpenReviewRequest, **fields)
+                self.do(pb.OpenReviewRequest, **fields)
             elif kind == "review":
                 self.review(names[0], names[1])
             elif kind == "answer":
                 self.answer_flag(names[0])
             else:
                 note = Command(
-                    events_pb.DataAccessed(reader_id=names[0], role="operator", method="M", subject_ids=(names[1],))
+                    pb.DataAccessed(reader_id=names[0], role="operator", method="M", subject_ids=(names[1],))
                 )
                 harness.do(note)
 
     def online(self, courier: str) -> None:
-        online = courier_pb.GoOnline(
-            profile=courier_pb.CourierProfile(vehicle_type=1), position=place_at(HERE).position
-        )
-        self.do(GoOnlineRequest, courier_id=courier, online=online)
+        online = pb.GoOnline(profile=pb.CourierProfile(vehicle_type=1), position=place_at(HERE).position)
+        self.do(pb.GoOnlineRequest, courier_id=courier, online=online)
 
     def accept(self, client: str, courier: str, job_id: str) -> str:
         """Let a courier accept a job, and return the courier: another one may be nearer."""
-        self.do(PlaceJobRequest, job_id, client_id=client, spec=spec())
+        self.do(pb.PlaceJobRequest, job_id, client_id=client, spec=spec())
         self.online(courier)
         self.harness.round()
         courier = self.harness.job(job_id).courier_id
@@ -176,20 +168,20 @@ class Script:
     def give_up(self, client: str, courier: str, job_id: str) -> None:
         courier = self.accept(client, courier, job_id)
         for step in ("ARRIVED", "PICKED_UP", "FAILED"):
-            progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}", reason="call my sister")
-            self.do(ReportProgressRequest, courier_id=courier, progress=progress)
+            progress = pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}", reason="call my sister")
+            self.do(pb.ReportProgressRequest, courier_id=courier, progress=progress)
 
     def rate(self, rater: str, job_id: str, tags: object) -> None:
         job = self.harness.job(job_id)
-        side = job_pb.ACTOR_CLIENT if job.client_id == rater else job_pb.ACTOR_COURIER
-        self.do(RateJobRequest, job_id=job_id, rater=side, rater_id=rater, stars=1, comment="rude", tags=tags)
+        side = pb.ACTOR_CLIENT if job.client_id == rater else pb.ACTOR_COURIER
+        self.do(pb.RateJobRequest, job_id=job_id, rater=side, rater_id=rater, stars=1, comment="rude", tags=tags)
 
     def review(self, reviewer: str, other: str) -> None:
         for one in (reviewer, other):
             review_id = next(iter(queries.reviews(self.harness.market)))
-            self.do(ClaimReviewRequest, reviewer_id=one, review_id=review_id)
+            self.do(pb.ClaimReviewRequest, reviewer_id=one, review_id=review_id)
             decision = {"review_id": review_id, "outcome": 2, "reason": "heard both sides"}
-            self.do(DecideReviewRequest, reviewer_id=one, **decision)
+            self.do(pb.DecideReviewRequest, reviewer_id=one, **decision)
 
     def answer_flag(self, courier: str) -> None:
         """Contest the flag of a report."""
@@ -209,8 +201,8 @@ class Script:
         return Erased(self.name, PSEUDONYM, frozenset(own))
 
 
-def copies(log: list[events_pb.Event]) -> list[events_pb.Event]:
-    return [events_pb.Event.FromString(event.SerializeToString()) for event in log]
+def copies(log: list[pb.Event]) -> list[pb.Event]:
+    return [pb.Event.FromString(event.SerializeToString()) for event in log]
 
 
 @given(person=NAME, steps=st.lists(STEPS, min_size=5, max_size=25))
@@ -276,7 +268,7 @@ def test_records_that_do_not_name_the_person_keep_their_bytes(person, steps) -> 
     before = {event.sequence: event for event in copies(real.harness.log)}
     found = redact([(event.sequence, event.SerializeToString()) for event in real.harness.log], erased)
     for sequence, body in zip(found.sequences, found.bodies, strict=True):
-        after = events_pb.Event.FromString(body)
+        after = pb.Event.FromString(body)
         assert person not in iter_person_ids(after) or sequence <= 3
         mine = person in iter_person_ids(before[sequence])
         assert mine or erased.job_ids & set(about(before[sequence]))
@@ -285,7 +277,7 @@ def test_records_that_do_not_name_the_person_keep_their_bytes(person, steps) -> 
         assert [name for name in iter_person_ids(after) if name != PSEUDONYM] == others
 
 
-def about(event: events_pb.Event) -> list[str]:
+def about(event: pb.Event) -> list[str]:
     body = getattr(event, event.WhichOneof("body"))
     jobs = [getattr(body, "job_id", "")]
     return jobs + ([offered.job_id for offered in body.offer.jobs] if event.HasField("offer_made") else [])
@@ -300,21 +292,21 @@ def test_the_market_refuses_repeated_requests_of_an_erased_person_and_of_nobody_
         calls.append(call_by(caller, str(len(calls)), method=METHODS[kind]))
         assert real.harness.do(Command(kind(**fields), item_id, request_key=calls[-1]))
 
-    online = courier_pb.GoOnline(profile=courier_pb.CourierProfile(vehicle_type=1), position=place_at(HERE).position)
+    online = pb.GoOnline(profile=pb.CourierProfile(vehicle_type=1), position=place_at(HERE).position)
     for client, courier in (("corp", "bo"), ("ann", "corp")):
-        call(courier, GoOnlineRequest, courier_id=courier, online=online)
+        call(courier, pb.GoOnlineRequest, courier_id=courier, online=online)
         for job_id in (f"cancelled by {client}", f"withdrawn from {courier}"):
-            call(client, PlaceJobRequest, job_id, client_id=client, spec=spec())
+            call(client, pb.PlaceJobRequest, job_id, client_id=client, spec=spec())
             real.harness.round()
             assert real.harness.state(job_id) == "OFFERED"
             if job_id.startswith("cancelled"):
-                call(client, CancelJobRequest, job_id=job_id, client_id=client)
-        call(courier, GoOfflineRequest, courier_id=courier)
+                call(client, pb.CancelJobRequest, job_id=job_id, client_id=client)
+        call(courier, pb.GoOfflineRequest, courier_id=courier)
     erased = real.erased()
     found = redact([(event.sequence, event.SerializeToString()) for event in real.harness.log], erased)
     new = dict(zip(found.sequences, found.bodies, strict=True))
     folded = Market.replay(
-        events_pb.Event.FromString(new.get(event.sequence, event.SerializeToString())) for event in real.harness.log
+        pb.Event.FromString(new.get(event.sequence, event.SerializeToString())) for event in real.harness.log
     )
     restored = Market.restore(real.harness.market.snapshot())
     for market in (real.harness.market, restored):

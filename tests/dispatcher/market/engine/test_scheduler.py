@@ -17,10 +17,7 @@ from dispatcher.core.times import SECOND, duration_us
 from dispatcher.market import PositionDelta, queries
 from dispatcher.market.engine.scheduler import CHECK_INTERVAL_S, Chore, Scheduler, SimulatedPositions
 from geo.units import Ints
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1 import pb
 from tests.support.kit import HERE, START, MarketHarness, in_queue
 from tests.support.zones import collection, square
 
@@ -41,7 +38,7 @@ class Phones(SimulatedPositions):
         return np.array([self.heard_us.get(number, now_us) for number in numbers.tolist()], np.int64)
 
 
-def calm() -> policy_pb.Policy:
+def calm() -> pb.Policy:
     """Return a policy without surge, with which silent couriers go offline after a minute."""
     chosen = policy.load("plain")
     chosen.ClearField("surge")
@@ -162,7 +159,7 @@ def test_a_new_batch_window_applies_at_once() -> None:
     scheduler = Scheduler(harness.market, START)
     scheduler.begin_round(START)
     chosen.matching.batch_window.FromSeconds(1)
-    harness.do(Command(SetPolicyRequest(policy=chosen, operator_id="olu")))
+    harness.do(Command(pb.SetPolicyRequest(policy=chosen, operator_id="olu")))
     assert scheduler.until_round_us(START) == SECOND
 
 
@@ -185,12 +182,12 @@ def test_no_kind_of_work_makes_events_in_an_empty_market(work: Chore) -> None:
 ACTIONS: dict[str, Callable[[MarketHarness, Phones], object]] = {
     "place": lambda harness, _: harness.place(f"job-{len(harness.log)}"),
     "cancel": lambda harness, _: harness.do(
-        Command(CancelJobRequest(job_id=queries.waiting_jobs(harness.market)[0], client_id="ann"))
+        Command(pb.CancelJobRequest(job_id=queries.waiting_jobs(harness.market)[0], client_id="ann"))
     ),
     "online": lambda harness, _: harness.online(f"courier-{len(harness.log)}"),
     "offline": lambda harness, _: harness.do(
         Command(
-            GoOfflineRequest(
+            pb.GoOfflineRequest(
                 courier_id=queries.courier_id(harness.market, int(queries.online_couriers(harness.market)[0]))
             )
         )

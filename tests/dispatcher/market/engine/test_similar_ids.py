@@ -14,10 +14,7 @@ from dispatcher.core.ids import set_deciders
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import find_decisions
 from dispatcher.market import Market, queries
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.pay_service_pb2 import AddTipRequest
+from gig.v1 import pb
 from services.calls.caller import Caller
 from services.worker.streams.sessions import build_resume_token, parse_resume_token
 from tests.sizes import costly
@@ -45,18 +42,18 @@ def restarted(harness: MarketHarness) -> None:
 
 
 def rate(harness: MarketHarness, who: str, job_id: str, number: str) -> None:
-    rating = rating_pb.RateJobRequest(job_id=job_id, rater=1, rater_id=who, stars=1, tags=["safety"])
+    rating = pb.RateJobRequest(job_id=job_id, rater=1, rater_id=who, stars=1, tags=["safety"])
     harness.do(Command(rating, request_key=call_by(who, number, method="RatingService/RateJob")))
 
 
 def tip(harness: MarketHarness, who: str, job_id: str, number: str) -> None:
     request = call_by(who, number, method="PayService/AddTip")
-    harness.do(Command(AddTipRequest(client_id=who, job_id=job_id, minor_units=100), request_key=request))
+    harness.do(Command(pb.AddTipRequest(client_id=who, job_id=job_id, minor_units=100), request_key=request))
 
 
 def cancel(harness: MarketHarness, who: str, job_id: str, number: str) -> None:
     request = call_by(who, number, method="JobService/CancelJob")
-    harness.do(Command(CancelJobRequest(client_id=who, job_id=job_id), request_key=request))
+    harness.do(Command(pb.CancelJobRequest(client_id=who, job_id=job_id), request_key=request))
 
 
 def contest(harness: MarketHarness, who: str, job_id: str, number: str) -> None:
@@ -64,7 +61,7 @@ def contest(harness: MarketHarness, who: str, job_id: str, number: str) -> None:
         explain(event, key.decision_id, key.person_id, queries.policy(harness.market))
         for event in harness.log
         for key in find_decisions(event)
-        if key.job_id == job_id and key.kind == transparency_pb.DECISION_KIND_PRICE
+        if key.job_id == job_id and key.kind == pb.DECISION_KIND_PRICE
     )
     request = call_by(who, number, method="TransparencyService/ContestDecision")
     harness.do(
@@ -116,7 +113,7 @@ def test_actions_of_one_person_do_not_change_others(clients, acts) -> None:
 
 @given(st.lists(ids, max_size=4), ids)
 def test_exactly_the_named_people_count_as_deciders(names: list[str], other: str) -> None:
-    for record in (transparency_pb.Review(), transparency_pb.Decision(), rating_pb.StandingChange()):
+    for record in (pb.Review(), pb.Decision(), pb.StandingChange()):
         set_deciders(record, names)
         assert record.decided_by_ids == list(dict.fromkeys(names))
         assert (other in record.decided_by_ids) == (other in names)

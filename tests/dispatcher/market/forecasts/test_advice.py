@@ -13,8 +13,7 @@ from dispatcher.market import Market, queries
 from dispatcher.market.engine.scheduler import Scheduler, SimulatedPositions
 from dispatcher.market.state.positions import PositionDelta
 from geo.positions.cells import area_cell
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, north
 
 NORTH = north(5000)
@@ -30,7 +29,7 @@ def two_places(jobs: int = 10, preset: str = "plain") -> MarketHarness:
     return harness
 
 
-def ask(harness: MarketHarness, courier_id: str = "bo") -> courier_pb.Nudge | None:
+def ask(harness: MarketHarness, courier_id: str = "bo") -> pb.Nudge | None:
     none = PositionDelta.none().numbers
     harness.do(
         Command(commands.RequestAdvice(courier_id=courier_id, numbers=none, latitude_e7=none, longitude_e7=none))
@@ -66,8 +65,8 @@ def test_few_or_distant_jobs_give_no_advice_and_no_event(jobs: int, at: tuple[fl
 @pytest.mark.parametrize(
     ("at", "kind", "outcome"),
     [
-        (HERE, courier_pb.NUDGE_KIND_STAY, courier_pb.NUDGE_OUTCOME_FOLLOWED),
-        (BETWEEN, courier_pb.NUDGE_KIND_MOVE, courier_pb.NUDGE_OUTCOME_NOT_FOLLOWED),
+        (HERE, pb.NUDGE_KIND_STAY, pb.NUDGE_OUTCOME_FOLLOWED),
+        (BETWEEN, pb.NUDGE_KIND_MOVE, pb.NUDGE_OUTCOME_NOT_FOLLOWED),
     ],
 )
 def test_advice_stays_the_same_until_it_expires_also_without_surge(at, kind: int, outcome: int) -> None:
@@ -87,10 +86,10 @@ def test_advice_ends_with_the_shift_and_only_free_couriers_get_it() -> None:
     harness = two_places()
     harness.online()
     ask(harness)
-    harness.do(Command(GoOfflineRequest(courier_id="bo", offline={"reason": ""})))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo", offline={"reason": ""})))
     with pytest.raises(WrongState):
         ask(harness)
-    assert outcomes_after(harness, 5) == [courier_pb.NUDGE_OUTCOME_WENT_OFFLINE]
+    assert outcomes_after(harness, 5) == [pb.NUDGE_OUTCOME_WENT_OFFLINE]
 
 
 def test_advice_delays_no_notice_about_surge() -> None:
@@ -100,7 +99,7 @@ def test_advice_delays_no_notice_about_surge() -> None:
     for _ in range(4):
         outcomes_after(harness, 60)
     saved = harness.market.snapshot()
-    assert [nudge.kind for nudge in saved.nudges] == [courier_pb.NUDGE_KIND_SURGE]
+    assert [nudge.kind for nudge in saved.nudges] == [pb.NUDGE_KIND_SURGE]
     assert list(saved.advice) == [advice]
 
 

@@ -16,48 +16,44 @@ from dispatcher.market.job_model.orders import fill_order, get_spec_path
 from dispatcher.market.job_model.stops import FIRST, LAST
 from dispatcher.market.queries.logged_trips import extract_trips
 from dispatcher.market.rounds.waits import UnreachableJobs
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.job_service_pb2 import Dropoff, QuoteChangeRequest
+from gig.v1 import pb
 from tests.support.kit import START, MarketHarness, north, spec, stop
 from tests.support.logs import violations
 from tests.support.market.changes import accept, answer, dropoff, orders_of, quote
 from tests.support.market.plans import checked_plan
 
 HOUR = 3600 * SECOND
-DELIVERY = types_pb.JOB_KIND_DELIVERY
+DELIVERY = pb.JOB_KIND_DELIVERY
 EVERY_STOP = pytest.mark.parametrize("number", [FIRST, 1, LAST])
 ARRIVAL = {FIRST: ("ARRIVED", 0), 1: ("ARRIVED", 1), LAST: ("ARRIVED_AT_DROPOFF", 0)}
 END = {FIRST: ("PICKED_UP", 0), 1: ("COMPLETED", 1), LAST: ("COMPLETED", 0)}
 
 
-def delivery(stops: list[job_pb.Stop]) -> job_pb.JobSpec:
+def delivery(stops: list[pb.Stop]) -> pb.JobSpec:
     """Return the order of these stops. The first and the last one have only a place and times."""
     ends = {
         end if field.name == "place" else f"{end}_{field.name}": value
         for end, index in (("pickup", FIRST), ("dropoff", LAST))
         for field, value in stops[index].ListFields()
     }
-    return job_pb.JobSpec(kind=DELIVERY, stops=stops[1:LAST], **ends)
+    return pb.JobSpec(kind=DELIVERY, stops=stops[1:LAST], **ends)
 
 
-def order(number: int = FIRST, *, between: bool = True, **ordered: object) -> job_pb.JobSpec:
+def order(number: int = FIRST, *, between: bool = True, **ordered: object) -> pb.JobSpec:
     """Return a delivery over 3 km, with these fields at one of its stops."""
     distances = (0, 1500, 3000) if between else (0, 3000)
     stops = [stop(north(metres)) for metres in distances]
-    stops[number].MergeFrom(job_pb.Stop(**ordered))
+    stops[number].MergeFrom(pb.Stop(**ordered))
     return delivery(stops)
 
 
-def leaving_at(at_us: int, job: job_pb.JobSpec) -> job_pb.JobSpec:
+def leaving_at(at_us: int, job: pb.JobSpec) -> pb.JobSpec:
     """Return an order with a pickup time of its own, so that the courier must wait for later windows."""
     job.pickup_after.CopyFrom(timestamp(at_us))
     return job
 
 
-def place(harness: MarketHarness, job: job_pb.JobSpec, job_id: str = "job") -> job_pb.Job:
+def place(harness: MarketHarness, job: pb.JobSpec, job_id: str = "job") -> pb.Job:
     fields = {field.name: value for field, value in job.ListFields()}
     ends = {
         name: (at.position.latitude, at.position.longitude)
@@ -67,7 +63,7 @@ def place(harness: MarketHarness, job: job_pb.JobSpec, job_id: str = "job") -> j
     return harness.place(job_id, **ends, **fields)
 
 
-def accepted(job: job_pb.JobSpec, preset: str = "plain") -> MarketHarness:
+def accepted(job: pb.JobSpec, preset: str = "plain") -> MarketHarness:
     harness = MarketHarness(policy.load(preset))
     harness.online()
     place(harness, job)
@@ -76,7 +72,7 @@ def accepted(job: job_pb.JobSpec, preset: str = "plain") -> MarketHarness:
     return harness
 
 
-def serve(harness: MarketHarness, stays_s: dict[int, float]) -> job_pb.Job:
+def serve(harness: MarketHarness, stays_s: dict[int, float]) -> pb.Job:
     """Report the arrival at each stop and its end, after the seconds that the courier stays there."""
     for number in (FIRST, 1, LAST):
         harness.progress(ARRIVAL[number][0], stop=ARRIVAL[number][1])
@@ -87,8 +83,8 @@ def serve(harness: MarketHarness, stays_s: dict[int, float]) -> job_pb.Job:
     return harness.job()
 
 
-def waiting_of(price: types_pb.Price) -> int:
-    return sum(line.minor_units for line in price.lines if line.kind == types_pb.PRICE_LINE_KIND_WAITING)
+def waiting_of(price: pb.Price) -> int:
+    return sum(line.minor_units for line in price.lines if line.kind == pb.PRICE_LINE_KIND_WAITING)
 
 
 @EVERY_STOP
@@ -125,7 +121,7 @@ def test_waiting_beyond_the_ordered_and_the_free_time_is_paid_at_any_stop(number
 def test_the_floor_of_a_job_counts_an_ordered_hour_at_any_stop() -> None:
     def pay(number: int) -> int:
         ride = order(number, service_time=duration(HOUR))
-        ride.kind = types_pb.JOB_KIND_RIDE
+        ride.kind = pb.JOB_KIND_RIDE
         return serve(accepted(ride, "nyc-tlc"), {number: 3600}).money.pay_minor_units
 
     assert pay(FIRST) == pay(1) == pay(LAST) > 60 * 58
@@ -168,7 +164,7 @@ def test_the_past_wait_stays_paid_if_the_client_removes_the_window(number: int) 
     harness.progress("PICKED_UP")
     harness.wait(3600)
     asked = {"client_id": "ann", "job_id": "job", "replace": True}
-    harness.do(Command(QuoteChangeRequest(dropoff=Dropoff(), stops={"stops": []}, **asked)))
+    harness.do(Command(pb.QuoteChangeRequest(dropoff=pb.Dropoff(), stops={"stops": []}, **asked)))
     assert HOUR <= duration_us(harness.job().change.after.trip_duration) < HOUR + 60 * SECOND
 
 
@@ -226,7 +222,7 @@ def test_ordered_time_is_not_learned_as_driving(number: int, field: str, reports
             harness.progress("PICKED_UP", trip, trip)
             harness.wait(1900 - early_s)
             harness.progress("COMPLETED", trip, trip)
-            harness.do(Command(GoOfflineRequest(courier_id=trip)))
+            harness.do(Command(pb.GoOfflineRequest(courier_id=trip)))
         assert not len(extract_trips(harness.log)[0])
         harness.online(at=north(-3000))
         place(harness, order(between=False))
@@ -250,7 +246,7 @@ def test_the_wait_for_a_window_is_not_learned_wherever_the_courier_spends_it(win
         harness.progress(step)
     saved = harness.market.snapshot()
     assert not any(saved.delays.legs)
-    stays = [group for group in saved.learned_groups if group.kind != snapshot_pb.LEARNED_TIME_PREPARATION]
+    stays = [group for group in saved.learned_groups if group.kind != pb.LEARNED_TIME_PREPARATION]
     assert not any(any(group.seconds) for group in stays)
 
 
@@ -282,16 +278,16 @@ STOPS = st.lists(
 
 
 @given(STOPS)
-def test_a_spec_holds_any_list_of_stops(stops: list[job_pb.Stop]) -> None:
+def test_a_spec_holds_any_list_of_stops(stops: list[pb.Stop]) -> None:
     wanted = delivery(stops)
     wanted.content.pickup.instructions = stops[FIRST].details.instructions = "at the back"
-    wanted.proof = stops[LAST].proof = job_pb.PROOF_KIND_PHOTO
+    wanted.proof = stops[LAST].proof = pb.PROOF_KIND_PHOTO
     wanted.load.parcels = stops[FIRST].loaded.parcels = 2
-    assert orders_of(fill_order(job_pb.Job(), wanted)) == stops
+    assert orders_of(fill_order(pb.Job(), wanted)) == stops
 
 
 @given(STOPS, st.sampled_from(["plain", "shared"]))
-def test_price_offer_plan_and_matching_agree_on_the_times(stops: list[job_pb.Stop], preset: str) -> None:
+def test_price_offer_plan_and_matching_agree_on_the_times(stops: list[pb.Stop], preset: str) -> None:
     stops[FIRST].place.CopyFrom(spec().pickup)
     harness = accepted(delivery(stops), preset)
     job = harness.job()

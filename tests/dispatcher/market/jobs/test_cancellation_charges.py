@@ -10,12 +10,11 @@ from dispatcher.core.commands import Command
 from dispatcher.explain.decisions import explain
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market.job_model.stops import DROPOFF_ID, is_returning
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, intervention, north, stop
 from tests.support.market.changes import accept, answer, dropoff, quote
 
-BY_CLIENT = Command(CancelJobRequest(client_id="ann", job_id="job"))
+BY_CLIENT = Command(pb.CancelJobRequest(client_id="ann", job_id="job"))
 FEES = st.integers(0, 3000)
 ROWS = st.fixed_dictionaries(
     {"fee_minor_units": FEES},
@@ -35,7 +34,7 @@ def accepted(rows: list[dict], stops: int = 0, kind: str = "DELIVERY") -> Market
     rules = policy.load("plain")
     rules.ClearField("cancellations")
     rules.jobs.ClearField("cancellation_grace")
-    rules.jobs.nobody_there.follow_up = job_pb.FOLLOW_UP_KIND_RETURN
+    rules.jobs.nobody_there.follow_up = pb.FOLLOW_UP_KIND_RETURN
     rules.tax_basis_points = 1000
     for row in rows:
         rules.cancellations.add(fault="FAULT_CLIENT", **row)

@@ -9,8 +9,7 @@ from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import Market
 from dispatcher.market.job_model.stops import FIRST
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1.courier_service_pb2 import ReportProgressRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness
 
 
@@ -24,10 +23,10 @@ def assigned() -> MarketHarness:
 
 
 def pick_up(harness: MarketHarness, code: str, late_s: int = 0) -> None:
-    progress = courier_pb.Progress(job_id="job", step="PROGRESS_STEP_PICKED_UP", code=code)
+    progress = pb.Progress(job_id="job", step="PROGRESS_STEP_PICKED_UP", code=code)
     if late_s:
         progress.occurred_time.CopyFrom(timestamp(harness.now - late_s * SECOND))
-    harness.do(Command(ReportProgressRequest(courier_id="bo", progress=progress)))
+    harness.do(Command(pb.ReportProgressRequest(courier_id="bo", progress=progress)))
 
 
 def code_of(harness: MarketHarness) -> str:

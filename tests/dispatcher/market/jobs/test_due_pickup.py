@@ -12,28 +12,25 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.core.times import DAY_US, HOUR_US, SECOND, duration_us, timestamp, timestamp_us
 from dispatcher.market import queries
 from dispatcher.market.job_model.stops import due_pickup_us, ready_us
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import CancelJobRequest, Dropoff, Pickup, ReportReadyRequest
-from gig.v1.series_pb2 import CreateSeriesRequest, Recurrence
+from gig.v1 import pb
 from tests.support.kit import START, MarketHarness, intervention, north, spec, stop
 from tests.support.market.changes import accept, answer, dropoff, quote
 from tests.support.market.scheduling import scheduling
 
-DELIVERY = types_pb.JOB_KIND_DELIVERY
-RIDE = types_pb.JOB_KIND_RIDE
+DELIVERY = pb.JOB_KIND_DELIVERY
+RIDE = pb.JOB_KIND_RIDE
 MINUTE_US = 60 * SECOND
 NOON = START + 6 * HOUR_US
-GOODS = [types_pb.GOODS_MEAL, types_pb.GOODS_EXPRESS, types_pb.GOODS_PARCEL]
+GOODS = [pb.GOODS_MEAL, pb.GOODS_EXPRESS, pb.GOODS_PARCEL]
 
 
-def arrival_us(job: job_pb.Job) -> int:
+def arrival_us(job: pb.Job) -> int:
     """Return when a job arrives if it leaves when it is due."""
     return due_pickup_us(job) + duration_us(job.trip_duration)
 
 
-def cancel(harness: MarketHarness) -> job_pb.Job:
-    harness.do(Command(CancelJobRequest(client_id="ann", job_id="job")))
+def cancel(harness: MarketHarness) -> pb.Job:
+    harness.do(Command(pb.CancelJobRequest(client_id="ann", job_id="job")))
     return harness.job()
 
 
@@ -78,11 +75,11 @@ def test_a_ride_to_an_appointment_arrives_ten_minutes_early_and_goods_leave_at_o
 def test_only_a_parcel_can_be_collected_before_it_is_due_even_if_the_goods_are_ready(goods) -> None:
     harness = MarketHarness(policy.load("delivery"))
     job = harness.place(kind=DELIVERY, goods=goods, dropoff_after=timestamp(NOON))
-    harness.do(Command(ReportReadyRequest(job_id="job", reporter_id="ann"), role="client"))
+    harness.do(Command(pb.ReportReadyRequest(job_id="job", reporter_id="ann"), role="client"))
     harness.wait(60)
     assert harness.state() == "SCHEDULED"
 
-    assert ready_us(harness.job()) == (START if goods == types_pb.GOODS_PARCEL else due_pickup_us(job))
+    assert ready_us(harness.job()) == (START if goods == pb.GOODS_PARCEL else due_pickup_us(job))
 
     harness.wait(6 * 3600)
     assert queries.find_longest_waits(harness.market, 1, harness.now) == [(due_pickup_us(job) - 40 * MINUTE_US, "job")]
@@ -104,27 +101,27 @@ def test_a_change_derives_the_pickup_again() -> None:
     fare = harness.place(kind=DELIVERY, dropoff_after=timestamp(NOON)).fare.total.minor_units
 
     for opens_us in (NOON + DAY_US, NOON - HOUR_US):
-        job = accept(harness, quote(harness, to=Dropoff(after=timestamp(opens_us))))
+        job = accept(harness, quote(harness, to=pb.Dropoff(after=timestamp(opens_us))))
         assert (arrival_us(job), job.fare.total.minor_units, harness.state()) == (opens_us, fare, "SCHEDULED")
 
     job = accept(harness, quote(harness, to=dropoff(north(9000))))
     assert arrival_us(job) == NOON - HOUR_US
 
     harness.wait(600)
-    job = accept(harness, quote(harness, to=Dropoff(), replace=True))
+    job = accept(harness, quote(harness, to=pb.Dropoff(), replace=True))
     assert (due_pickup_us(job), job.is_booking, harness.state()) == (harness.now, False, "QUEUED")
 
 
 def test_a_job_whose_pickup_time_is_removed_follows_its_arrival() -> None:
     harness = MarketHarness()
     harness.place(pickup_after=timestamp(NOON), dropoff_after=timestamp(NOON))
-    assert arrival_us(accept(harness, quote(harness, pickup=Pickup(), replace=True))) == NOON
+    assert arrival_us(accept(harness, quote(harness, pickup=pb.Pickup(), replace=True))) == NOON
 
 
 def test_a_courier_does_not_wait_for_an_arrival_that_is_postponed() -> None:
     harness = MarketHarness()
     harness.assign()
-    change = quote(harness, to=Dropoff(after=timestamp(NOON)))
+    change = quote(harness, to=pb.Dropoff(after=timestamp(NOON)))
     answer(harness, accept(harness, change).change)
     job = harness.job()
     assert change.releases_courier
@@ -133,18 +130,18 @@ def test_a_courier_does_not_wait_for_an_arrival_that_is_postponed() -> None:
 
 def test_a_parcel_is_offered_ahead_for_its_due_pickup() -> None:
     harness = MarketHarness(scheduling('[matching]\nsolver = "SOLVER_ROUTE_SEARCH"'))
-    harness.online(capacity=types_pb.Load(parcels=1))
-    job = harness.place(kind=DELIVERY, goods=types_pb.GOODS_PARCEL, dropoff_after=timestamp(NOON))
+    harness.online(capacity=pb.Load(parcels=1))
+    job = harness.place(kind=DELIVERY, goods=pb.GOODS_PARCEL, dropoff_after=timestamp(NOON))
     harness.wait(1)
     (offer,) = queries.reservation_offers(harness.market, "bo")
-    assert job.goods == types_pb.GOODS_PARCEL
+    assert job.goods == pb.GOODS_PARCEL
     assert offer.jobs[0].pickup_after == offer.plan[0].expected_time == job.due_pickup_time
 
 
 def test_a_series_repeats_an_arrival() -> None:
     harness = MarketHarness()
-    request = CreateSeriesRequest(
-        client_id="ann", spec=spec(dropoff_after=timestamp(NOON)), recurrence=Recurrence(rule="FREQ=DAILY")
+    request = pb.CreateSeriesRequest(
+        client_id="ann", spec=spec(dropoff_after=timestamp(NOON)), recurrence=pb.Recurrence(rule="FREQ=DAILY")
     )
     harness.do(Command(request, item_id="series"))
     harness.wait(1)
@@ -153,7 +150,7 @@ def test_a_series_repeats_an_arrival() -> None:
     assert list(map(arrival_us, jobs)) == [NOON, NOON + DAY_US]
 
 
-@pytest.mark.parametrize(("metres", "fault"), [(500, job_pb.FAULT_CLIENT), (4000, job_pb.FAULT_PLATFORM)])
+@pytest.mark.parametrize(("metres", "fault"), [(500, pb.FAULT_CLIENT), (4000, pb.FAULT_PLATFORM)])
 def test_a_client_who_gives_up_on_a_car_that_is_late_for_the_booked_time_pays_no_fee(metres: int, fault) -> None:
     harness = MarketHarness()
     harness.place(pickup_after=timestamp(NOON))
@@ -166,7 +163,7 @@ def test_a_client_who_gives_up_on_a_car_that_is_late_for_the_booked_time_pays_no
     assert harness.now < timestamp_us(harness.job().announced_pickup_time) + 5 * MINUTE_US
 
     job = cancel(harness)
-    assert (job.fault, job.money.fare_minor_units > 0) == (fault, fault == job_pb.FAULT_CLIENT)
+    assert (job.fault, job.money.fare_minor_units > 0) == (fault, fault == pb.FAULT_CLIENT)
 
 
 def test_a_booked_ride_waits_while_it_can_arrive_in_time_and_then_stays_an_open_problem() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from dispatcher.core.commands import Command
 from dispatcher.market import queries
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness
 from tests.support.reasons import raises_reason
 
@@ -24,7 +24,7 @@ def test_a_cancellation_after_pickup_is_referred_to_the_desk() -> None:
     harness.assign()
     harness.progress("PICKED_UP")
     with raises_reason("JOB_STATE", match="dispatch desk"):
-        harness.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
+        harness.do(Command(pb.CancelJobRequest(job_id="job", client_id="ann")))
 
 
 @pytest.mark.parametrize(
@@ -34,7 +34,7 @@ def test_a_used_or_unknown_quote_is_explained(quote_id: str, reason: str, words:
     harness = MarketHarness()
     harness.place()
     with raises_reason(reason, match=words):
-        harness.do(Command(PlaceJobRequest(client_id="ann", quote_id=quote_id)))
+        harness.do(Command(pb.PlaceJobRequest(client_id="ann", quote_id=quote_id)))
 
 
 @pytest.mark.parametrize(

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import Market, queries
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, stop
 from tests.support.logs import violations
 from tests.support.market.changes import accept, answer, quote, state_of
 from tests.support.market.offers import sharing
 
-PARCEL = types_pb.Load(parcels=1)
-TWO = types_pb.Load(parcels=2)
-DELIVERY = types_pb.JOB_KIND_DELIVERY
+PARCEL = pb.Load(parcels=1)
+TWO = pb.Load(parcels=2)
+DELIVERY = pb.JOB_KIND_DELIVERY
 
 
 def east(steps: int) -> tuple[float, float]:
@@ -25,7 +24,7 @@ def offered_on_the_way(room: int = 2, *, urgent: bool = False) -> MarketHarness:
     chosen = sharing()
     chosen.matching.promise.allowance.seconds = chosen.matching.promise.pickup_within.seconds = 7200
     harness = MarketHarness(chosen)
-    harness.online(capacity=types_pb.Load(persons=1, parcels=room))
+    harness.online(capacity=pb.Load(persons=1, parcels=room))
     harness.place(kind=DELIVERY, load=TWO, stops=[stop(east(1), unloaded=PARCEL)], dropoff=east(10))
     harness.round()
     harness.answer(harness.job().offer_id)
@@ -49,7 +48,7 @@ def test_a_job_that_no_longer_fits_returns_to_the_queue_and_nobody_is_at_fault()
     harness = offered_on_the_way(urgent=True)
     harness.answer(harness.job("next").offer_id)
     assert fail(harness) == ["job"]
-    assert (harness.state("next"), harness.log[-1].job_released.fault) == ("QUEUED", job_pb.FAULT_NOBODY)
+    assert (harness.state("next"), harness.log[-1].job_released.fault) == ("QUEUED", pb.FAULT_NOBODY)
     assert "no longer has room" in harness.job("next").release_reason
 
 

@@ -14,9 +14,7 @@ from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market.job_model.orders import fill_order
 from dispatcher.pricing.prices import Served, Surge, price_job, prorate_fare
 from dispatcher.pricing.tariffs import to_rates
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, intervention, stop
 
 PLACES = (40.753, -73.985), (40.757, -73.973), (40.77, -73.96)
@@ -43,7 +41,7 @@ def after(*steps: str) -> MarketHarness:
     return harness
 
 
-def end(harness: MarketHarness, by: str = "courier") -> events_pb.Event:
+def end(harness: MarketHarness, by: str = "courier") -> pb.Event:
     cancel = intervention("cancel_job", "job", operator_id="olu", reason="flat tyre")
     events = harness.progress("FAILED") if by == "courier" else harness.do(cancel)
     return next(event for event in events if event.HasField("job_failed"))
@@ -74,7 +72,7 @@ def test_the_client_pays_nothing_without_a_served_stop(steps: list[str]) -> None
 def test_client_and_courier_each_see_the_calculation_of_their_own_amount() -> None:
     event = end(after("COMPLETED"))
     decision_id = event.job_failed.decision_id
-    in_force = policy_pb.Policy()
+    in_force = pb.Policy()
     said = {who: explain(event, decision_id, who, in_force).sentence for who in ("ann", "bo")}
     assert "1 of 3 stops × $4.50 (3 stops × $1.50): $1.50" in said["ann"]
     assert "Your pay stays the same. You get" in said["bo"]
@@ -83,10 +81,10 @@ def test_client_and_courier_each_see_the_calculation_of_their_own_amount() -> No
 
 @given(st.lists(st.integers(0, 900), min_size=5, max_size=5), st.integers(1, 300), st.data())
 def test_the_served_part_never_costs_more_than_the_quote(rates: list[int], surge: int, data: st.DataObject) -> None:
-    tariff = policy_pb.Tariff(**dict(zip(("base", "per_km", "per_minute", "per_stop", "minimum"), rates, strict=True)))
-    job = job_pb.Job(trip_distance_metres=3000, trip_duration={"seconds": 600})
-    fill_order(job, job_pb.JobSpec(stops=[{}, {}]))
+    tariff = pb.Tariff(**dict(zip(("base", "per_km", "per_minute", "per_stop", "minimum"), rates, strict=True)))
+    job = pb.Job(trip_distance_metres=3000, trip_duration={"seconds": 600})
+    fill_order(job, pb.JobSpec(stops=[{}, {}]))
     in_dollars = to_rates(tariff, "USD")
-    price_job(job, in_dollars, in_dollars, policy_pb.Policy(currency_code="USD"), Surge(percent=surge))
+    price_job(job, in_dollars, in_dollars, pb.Policy(currency_code="USD"), Surge(percent=surge))
     served = Served(*data.draw(st.tuples(st.integers(0, 3000), st.integers(0, 700), st.integers(1, 2))))
     assert 0 <= sum(line.minor_units for line in prorate_fare(job, served)) <= job.fare.total.minor_units

@@ -11,13 +11,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, InvalidField, WrongState
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import series_pb2 as series_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import PlaceJobRequest, QuoteJobRequest
-from gig.v1.operations_service_pb2 import PauseIntakeRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest, SetZonesRequest
-from gig.v1.series_pb2 import CreateSeriesRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, north, place_at, spec, stop
 from tests.support.market.changes import (
     ELSEWHERE,
@@ -34,19 +28,21 @@ from tests.support.zones import collection, square
 
 INSIDE = north(3000)
 OUTSIDE = north(1500)
-ONE = types_pb.Load(persons=1)
+ONE = pb.Load(persons=1)
 USES = {"loads": {"loaded": ONE}, "unloads": {"unloaded": ONE}, "both": {"loaded": ONE, "unloaded": ONE}, "neither": {}}
 REFUSED = {"no_pickup": {"loads", "both"}, "pause": {"loads", "both"}, "no_dropoff": {"unloads", "both", "neither"}}
 BY = {"operator_id": "olu", "reason": "flood"}
 # Calls that get the job's stop, and a function that puts the rule into force.
-Call = Callable[[MarketHarness, job_pb.Stop, Callable[[], None]], object]
+Call = Callable[[MarketHarness, pb.Stop, Callable[[], None]], object]
 
 
 def forbid(harness: MarketHarness, rule: str, at: tuple[float, float] = INSIDE, for_s: int = 3600) -> None:
     zone = square(at[1] - 0.002, at[0] - 0.002, 0.004, name="north", rule="queue" if rule == "pause" else rule)
-    harness.do(Command(SetZonesRequest(operator_id="olu", geojson=collection(zone))))
+    harness.do(Command(pb.SetZonesRequest(operator_id="olu", geojson=collection(zone))))
     if rule == "pause":
-        harness.do(Command(PauseIntakeRequest(zone="north", until_time=timestamp(harness.now + for_s * SECOND), **BY)))
+        harness.do(
+            Command(pb.PauseIntakeRequest(zone="north", until_time=timestamp(harness.now + for_s * SECOND), **BY))
+        )
 
 
 def placing(harness, wanted, rule) -> None:
@@ -55,16 +51,16 @@ def placing(harness, wanted, rule) -> None:
 
 
 def accepting_a_quote(harness, wanted, rule) -> None:
-    harness.do(Command(QuoteJobRequest(client_id="ann", spec=spec(stops=[wanted])), item_id="job"))
+    harness.do(Command(pb.QuoteJobRequest(client_id="ann", spec=spec(stops=[wanted])), item_id="job"))
     rule()
-    harness.do(Command(PlaceJobRequest(quote_id="job", client_id="ann")))
+    harness.do(Command(pb.PlaceJobRequest(quote_id="job", client_id="ann")))
 
 
 def creating_a_series(harness, wanted, rule) -> None:
     rule()
     first = spec(stops=[wanted], pickup_after=timestamp(harness.now + 600 * SECOND))
-    recurrence = series_pb.Recurrence(rule="FREQ=DAILY", time_zone="UTC")
-    harness.do(Command(CreateSeriesRequest(client_id="ann", spec=first, recurrence=recurrence), item_id="run"))
+    recurrence = pb.Recurrence(rule="FREQ=DAILY", time_zone="UTC")
+    harness.do(Command(pb.CreateSeriesRequest(client_id="ann", spec=first, recurrence=recurrence), item_id="run"))
 
 
 def quoting_a_change(harness, wanted, rule) -> None:
@@ -149,28 +145,30 @@ def test_a_quote_expires_with_its_first_window(window: str) -> None:
     harness = MarketHarness()
     closes = timestamp(harness.now + 30 * SECOND)
     wanted = spec(**{window: [stop(OUTSIDE, before=closes)] if window == "stops" else closes})
-    harness.do(Command(QuoteJobRequest(client_id="ann", spec=wanted), item_id="job"))
+    harness.do(Command(pb.QuoteJobRequest(client_id="ann", spec=wanted), item_id="job"))
     harness.now = timestamp_us(closes)
     with pytest.raises(WrongState, match="expired"):
-        harness.do(Command(PlaceJobRequest(quote_id="job", client_id="ann")))
+        harness.do(Command(pb.PlaceJobRequest(quote_id="job", client_id="ann")))
 
 
 def test_a_quote_for_now_holds_after_its_earliest_pickup() -> None:
     harness = MarketHarness()
-    harness.do(Command(QuoteJobRequest(client_id="ann", spec=spec(pickup_after=timestamp(harness.now))), item_id="job"))
+    harness.do(
+        Command(pb.QuoteJobRequest(client_id="ann", spec=spec(pickup_after=timestamp(harness.now))), item_id="job")
+    )
     harness.now = timestamp_us(harness.job().quote_expire_time) - 1
-    harness.do(Command(PlaceJobRequest(quote_id="job", client_id="ann")))
+    harness.do(Command(pb.PlaceJobRequest(quote_id="job", client_id="ann")))
     assert harness.state() == "QUEUED"
 
 
 def test_a_quote_is_refused_if_a_new_policy_no_longer_serves_its_trip() -> None:
     harness = MarketHarness()
     shorter = policy.load("plain")
-    harness.do(Command(QuoteJobRequest(client_id="ann", spec=spec(dropoff=north(20_000))), item_id="job"))
+    harness.do(Command(pb.QuoteJobRequest(client_id="ann", spec=spec(dropoff=north(20_000))), item_id="job"))
     shorter.jobs.longest_trip.FromSeconds(600)
-    harness.do(Command(SetPolicyRequest(operator_id="olu", policy=shorter)))
+    harness.do(Command(pb.SetPolicyRequest(operator_id="olu", policy=shorter)))
     with pytest.raises(WrongState, match="the quote is no longer valid") as raised:
-        harness.do(Command(PlaceJobRequest(quote_id="job", client_id="ann")))
+        harness.do(Command(pb.PlaceJobRequest(quote_id="job", client_id="ann")))
     assert raised.value.reason == "TRIP_TOO_LONG"
 
 

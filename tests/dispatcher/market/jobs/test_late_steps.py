@@ -25,13 +25,7 @@ from dispatcher.measures import Measures
 from dispatcher.policy.defaults import LATE_REPORT_US
 from geo.positions.presence import Sightings, find_first_possible_us
 from geo.travel.models import great_circle_m
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest, ReportProgressRequest, SetDestinationRequest
-from gig.v1.pay_service_pb2 import AddTipRequest
+from gig.v1 import pb
 from services.worker.host.applied_event import capture_event
 from tests.support.kit import HERE, THERE, MarketHarness, Phone
 from tests.support.logs import violations
@@ -48,9 +42,9 @@ def report(
     at_us: int | None = None,
     seen: Sightings | None = None,
     offset_us: int = 0,
-) -> list[events_pb.Event]:
+) -> list[pb.Event]:
     """Report a step of Bo. ``at_us``: when it happened, by the device's clock, which is ``offset_us`` behind."""
-    progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}")
+    progress = pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}")
     if at_us is not None:
         progress.occurred_time.CopyFrom(timestamp(at_us))
     if seen is not None:
@@ -58,7 +52,7 @@ def report(
             Phones(lambda _courier_id: seen, lambda numbers: (numbers, numbers), lambda _: None)
         )
     return harness.do(
-        Command(ReportProgressRequest(courier_id="bo", progress=progress), live=Phone(behind_us=offset_us))
+        Command(pb.ReportProgressRequest(courier_id="bo", progress=progress), live=Phone(behind_us=offset_us))
     )
 
 
@@ -143,15 +137,15 @@ def look_elsewhere(harness: MarketHarness, now_us: int) -> None:
     """Change the courier's record, so that the clocks can be compared at this time."""
     harness.now = now_us
     harness.do(
-        Command(SetDestinationRequest(courier_id="bo", destination=types_pb.Position(latitude=40.7, longitude=-74.0)))
+        Command(pb.SetDestinationRequest(courier_id="bo", destination=pb.Position(latitude=40.7, longitude=-74.0)))
     )
 
 
-def steps_of(plan: list[job_pb.PlanStop], arrive: bool) -> list[tuple[str, str]]:
+def steps_of(plan: list[pb.PlanStop], arrive: bool) -> list[tuple[str, str]]:
     """Return (job, step) for the stops of a plan, in order."""
     found = []
     for stop in plan:
-        if stop.purpose == job_pb.STOP_PURPOSE_PICKUP:
+        if stop.purpose == pb.STOP_PURPOSE_PICKUP:
             found += [(stop.job_id, "ARRIVED")] * arrive + [(stop.job_id, "PICKED_UP")]
         else:
             found.append((stop.job_id, "COMPLETED"))
@@ -203,7 +197,7 @@ def test_steps_reported_late_count_as_if_they_had_been_reported_at_once(
                 harness.now = max(harness.now, moment)
             send(late, waiting)
             for harness in (at_once, late):
-                harness.do(Command(GoOfflineRequest(courier_id="bo")))
+                harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
 
     late.now = moment + silence_s * SECOND
     send(late, waiting)
@@ -276,7 +270,7 @@ def test_the_time_that_counts_is_always_within_the_bounds(gaps, claims, seen, of
         claimed_us = harness.now + claim * SECOND
         assert max(earlier, harness.now - LATE_REPORT_US) <= counts_us <= harness.now
         assert counts_us >= min(claimed_us, harness.now)
-        assert (counts_us == claimed_us) == (body.occurred.bound == events_pb.OCCURRED_BOUND_UNSPECIFIED)
+        assert (counts_us == claimed_us) == (body.occurred.bound == pb.OCCURRED_BOUND_UNSPECIFIED)
         stop = THERE if step == "COMPLETED" else HERE
         if counts_us < harness.now and known.times_us.size <= 2:
             assert find_first_possible_us(known, *stop, counts_us, harness.now, build_reach(chosen)) == counts_us
@@ -305,7 +299,7 @@ def test_positions_limit_the_time_of_a_claimed_arrival() -> None:
     seen = sightings((harness.now - 600 * SECOND, FAR), (harness.now, HERE))
     (event,) = report(harness, "ARRIVED", at_us=harness.now - 700 * SECOND, seen=seen)
     occurred = event.courier_arrived.occurred
-    assert occurred.bound == events_pb.OCCURRED_BOUND_POSITIONS
+    assert occurred.bound == pb.OCCURRED_BOUND_POSITIONS
     away_s = (float(great_circle_m(*map(np.array, (*FAR, *HERE)))) - 300) / 40
     assert timestamp_us(occurred.time) == pytest.approx(harness.now - (600 - away_s) * SECOND, abs=1)
 
@@ -313,7 +307,7 @@ def test_positions_limit_the_time_of_a_claimed_arrival() -> None:
 def test_the_present_error_of_the_devices_clock_is_corrected_and_not_the_one_on_the_log() -> None:
     harness = MarketHarness()
     harness.assign()
-    harness.do(Command(events_pb.CourierClockEstimated(courier_id="bo", offset=duration(-120 * SECOND))))
+    harness.do(Command(pb.CourierClockEstimated(courier_id="bo", offset=duration(-120 * SECOND))))
     harness.now += 1_000 * SECOND
     (event,) = report(harness, "ARRIVED", at_us=harness.now - 900 * SECOND, offset_us=600 * SECOND)
     assert timestamp_us(event.courier_arrived.occurred.time) == harness.now - 300 * SECOND
@@ -331,7 +325,7 @@ def test_a_no_show_counts_the_wait_by_the_reported_times() -> None:
         report(harness, "NO_SHOW", at_us=start + 301 * SECOND)
     report(harness, "NO_SHOW", at_us=start + 400 * SECOND)
     job = harness.job()
-    assert (harness.state(), job.fault) == ("CANCELLED", job_pb.FAULT_CLIENT)
+    assert (harness.state(), job.fault) == ("CANCELLED", pb.FAULT_CLIENT)
     assert timestamp_us(job.end_time) == start + 400 * SECOND
     assert "waited 5 min" in format_record_reason(job)
 
@@ -347,9 +341,9 @@ def test_tips_and_ratings_are_possible_after_the_report() -> None:
     report(harness, "COMPLETED", at_us=harness.now - 1_000 * SECOND)
     assert timestamp_us(harness.job().end_report_time) == harness.now
     harness.now += 59 * SECOND
-    harness.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=200)))
-    rating = rating_pb.RateJobRequest(job_id="job", rater=job_pb.ACTOR_CLIENT, rater_id="ann", stars=5)
+    harness.do(Command(pb.AddTipRequest(client_id="ann", job_id="job", minor_units=200)))
+    rating = pb.RateJobRequest(job_id="job", rater=pb.ACTOR_CLIENT, rater_id="ann", stars=5)
     harness.do(Command(rating))
     harness.now += 2 * SECOND
     with pytest.raises(WrongState):
-        harness.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=100)))
+        harness.do(Command(pb.AddTipRequest(client_id="ann", job_id="job", minor_units=100)))

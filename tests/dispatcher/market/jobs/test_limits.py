@@ -15,19 +15,14 @@ from dispatcher.core.formatting import format_moment
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, duration, timestamp
 from dispatcher.market import queries
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOnlineRequest
-from gig.v1.job_service_pb2 import PlaceJobRequest, QuoteJobRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1 import pb
 from services.calls.errors import to_status
 from tests.support.kit import HERE, START, MarketHarness, place_at, spec
 
 DAY_S = 86_400
 
 
-def with_limits(**jobs: int) -> policy_pb.Policy:
+def with_limits(**jobs: int) -> pb.Policy:
     chosen = policy.load("plain")
     for name, seconds in jobs.items():
         getattr(chosen.jobs, name).CopyFrom(duration(seconds * SECOND))
@@ -43,11 +38,7 @@ def refusal(call: Callable[..., object], *args: object, **more: object) -> Inval
 @pytest.mark.parametrize("after_s", [None, 0, 5000])
 def test_the_latest_arrival_is_within_seven_days(after_s) -> None:
     harness = MarketHarness()
-    times = (
-        {"kind": types_pb.JOB_KIND_DELIVERY}
-        if after_s is None
-        else {"pickup_after": timestamp(START + after_s * SECOND)}
-    )
+    times = {"kind": pb.JOB_KIND_DELIVERY} if after_s is None else {"pickup_after": timestamp(START + after_s * SECOND)}
     latest = START + ((after_s or 0) + 7 * DAY_S) * SECOND
     fault = refusal(harness.place, dropoff_before=timestamp(latest + SECOND), **times)
     assert fault.field == "spec.dropoff_before"
@@ -87,9 +78,9 @@ def test_every_preset_refuses_trips_beyond_its_limit(name) -> None:
     later = copy_message(wanted)
     later.pickup_after.CopyFrom(timestamp(START + 4 * 3600 * SECOND))
     for command in (
-        Command(QuoteJobRequest(client_id="ann", spec=wanted), item_id="a"),
-        Command(PlaceJobRequest(client_id="ann", spec=wanted), item_id="b"),
-        Command(PlaceJobRequest(client_id="ann", spec=later), item_id="c"),
+        Command(pb.QuoteJobRequest(client_id="ann", spec=wanted), item_id="a"),
+        Command(pb.PlaceJobRequest(client_id="ann", spec=wanted), item_id="b"),
+        Command(pb.PlaceJobRequest(client_id="ann", spec=later), item_id="c"),
     ):
         fault = refusal(harness.do, command)
         assert (fault.field, fault.reason) == ("spec.dropoff.position", "TRIP_TOO_LONG")
@@ -111,9 +102,9 @@ def test_a_shift_of_more_than_seven_days_is_refused() -> None:
 
     def online(until: int) -> None:
         position = place_at(HERE).position
-        profile = courier_pb.CourierProfile(vehicle_type=1)
-        going = courier_pb.GoOnline(profile=profile, position=position, shift_end=timestamp(until))
-        harness.do(Command(GoOnlineRequest(courier_id="bo", online=going)))
+        profile = pb.CourierProfile(vehicle_type=1)
+        going = pb.GoOnline(profile=profile, position=position, shift_end=timestamp(until))
+        harness.do(Command(pb.GoOnlineRequest(courier_id="bo", online=going)))
 
     assert refusal(online, latest + SECOND).field == "online.shift_end"
     online(latest)
@@ -123,7 +114,7 @@ def test_a_shift_of_more_than_seven_days_is_refused() -> None:
 def test_an_emergency_cap_is_near_the_present(name, days) -> None:
     harness = MarketHarness()
     chosen = policy.load("plain")
-    command = Command(SetPolicyRequest(policy=chosen, operator_id="olu"))
+    command = Command(pb.SetPolicyRequest(policy=chosen, operator_id="olu"))
     cap = command.request.policy.surge.emergency_caps.add(cap_percent=100, reason="a storm")
     getattr(cap, name).CopyFrom(timestamp(START + days * DAY_S * SECOND))
     assert refusal(harness.do, command).field == f"policy.surge.emergency_caps[0].{name}"

@@ -8,7 +8,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import NotYours, WrongState
 from dispatcher.core.times import timestamp_us
 from dispatcher.market import Market, queries
-from gig.v1.courier_service_pb2 import ChooseNextStopRequest
+from gig.v1 import pb
 from tests.dispatcher.market.jobs.test_failed_stops import DELIVERY, PARCEL, east, offered_on_the_way
 from tests.support.kit import MarketHarness
 from tests.support.logs import violations
@@ -18,7 +18,7 @@ from tests.support.market.operations import AGREED, assign
 
 def choose(harness: MarketHarness, *job_ids: str, courier_id: str = "bo") -> list[str]:
     """Choose the next stop, and return the job of each stop in the new plan."""
-    harness.do(Command(ChooseNextStopRequest(courier_id=courier_id, job_ids=job_ids)))
+    harness.do(Command(pb.ChooseNextStopRequest(courier_id=courier_id, job_ids=job_ids)))
     plan = queries.courier(harness.market, courier_id).plan
     times_us = [timestamp_us(stop.expected_time) for stop in plan]
 

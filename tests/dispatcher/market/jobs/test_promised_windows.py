@@ -12,8 +12,7 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, duration, duration_us, timestamp, timestamp_us
 from dispatcher.market import queries
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.job_service_pb2 import QuoteJobRequest
+from gig.v1 import pb
 from tests.support.kit import LatLng, MarketHarness, spec
 
 # Time until the requested pickup, within the policy's lead time.
@@ -23,7 +22,7 @@ DEGREES = st.tuples(st.floats(40.70, 40.80), st.floats(-74.02, -73.92))
 METRES = st.tuples(st.floats(0, 9_000), st.floats(0, 9_000))
 
 
-def keeping(model: str, presets: str, speeds: list[float], service_s: float = 0.0) -> policy_pb.Policy:
+def keeping(model: str, presets: str, speeds: list[float], service_s: float = 0.0) -> pb.Policy:
     """Return a policy that promises exactly the direct trip, and keeps all promises."""
     chosen = policy.load(presets)
     chosen.ClearField("surge")
@@ -62,7 +61,7 @@ def test_the_courier_at_the_pickup_can_keep_a_window_of_the_quoted_duration(
     wanted_us = harness.now + SOON_S * SECOND
     more = {"pickup_after": timestamp(wanted_us)}
     if named:
-        harness.do(Command(QuoteJobRequest(client_id="ann", spec=spec(start, end, **more)), item_id="quote"))
+        harness.do(Command(pb.QuoteJobRequest(client_id="ann", spec=spec(start, end, **more)), item_id="quote"))
         quoted_us = duration_us(harness.job("quote").trip_duration)
         assume(quoted_us)  # a window of no length is refused
         more["dropoff_before"] = timestamp(wanted_us + quoted_us)

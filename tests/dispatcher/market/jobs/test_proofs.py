@@ -12,17 +12,14 @@ from dispatcher.core.redaction import Erased, redact_record
 from dispatcher.market import Market
 from dispatcher.market.job_model.stops import LAST
 from dispatcher.market.jobs.proofs import MAX_PROOFS
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.courier_service_pb2 import ReportProgressRequest
-from gig.v1.pay_service_pb2 import AddTipRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness
 
-PHOTO = job_pb.PROOF_KIND_PHOTO
-SIGNATURE = job_pb.PROOF_KIND_SIGNATURE
+PHOTO = pb.PROOF_KIND_PHOTO
+SIGNATURE = pb.PROOF_KIND_SIGNATURE
 
 
-def aboard(proof: job_pb.ProofKind.ValueType = job_pb.PROOF_KIND_UNSPECIFIED) -> MarketHarness:
+def aboard(proof: pb.ProofKind.ValueType = pb.PROOF_KIND_UNSPECIFIED) -> MarketHarness:
     """Return a market with a job that requires this proof and is picked up."""
     harness = MarketHarness()
     harness.online()
@@ -34,10 +31,10 @@ def aboard(proof: job_pb.ProofKind.ValueType = job_pb.PROOF_KIND_UNSPECIFIED) ->
 
 
 def add(
-    harness: MarketHarness, kind: job_pb.ProofKind.ValueType = PHOTO, sha256: str = "ab" * 32, courier_id: str = "bo"
+    harness: MarketHarness, kind: pb.ProofKind.ValueType = PHOTO, sha256: str = "ab" * 32, courier_id: str = "bo"
 ) -> int:
     """Add a file, and return the number of events."""
-    proof = job_pb.ProofFile(kind=kind, sha256=sha256, media_type="image/png", size_bytes=8)
+    proof = pb.ProofFile(kind=kind, sha256=sha256, media_type="image/png", size_bytes=8)
     return len(harness.do(Command(commands.AddProof(courier_id=courier_id, job_id="job", proof=proof))))
 
 
@@ -54,12 +51,12 @@ def test_a_job_is_completed_only_with_the_kind_of_proof_that_it_requires(require
 
 
 def test_a_code_can_be_the_proof() -> None:
-    harness = aboard(job_pb.PROOF_KIND_CODE)
+    harness = aboard(pb.PROOF_KIND_CODE)
     code = harness.code(LAST)
     with pytest.raises(WrongState, match="requires the drop-off code"):
         harness.progress("COMPLETED")
-    progress = courier_pb.Progress(job_id="job", step="PROGRESS_STEP_COMPLETED", code=code)
-    harness.do(Command(ReportProgressRequest(courier_id="bo", progress=progress)))
+    progress = pb.Progress(job_id="job", step="PROGRESS_STEP_COMPLETED", code=code)
+    harness.do(Command(pb.ReportProgressRequest(courier_id="bo", progress=progress)))
     assert (harness.state(), harness.code(LAST)) == ("COMPLETED", "")
 
 
@@ -86,7 +83,7 @@ def test_an_erasure_removes_the_digests_of_the_files(person) -> None:
     harness = aboard(PHOTO)
     add(harness)
     harness.progress("COMPLETED")
-    harness.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=100)))
+    harness.do(Command(pb.AddTipRequest(client_id="ann", job_id="job", minor_units=100)))
     erased = Erased(person, "erased-1", frozenset({"job"} if person == "ann" else ()))
     log = [redact_record(copy_message(event), erased) for event in harness.log]
     assert not any(b"abab" in event.SerializeToString() for event in log)

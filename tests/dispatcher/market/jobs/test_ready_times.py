@@ -12,15 +12,12 @@ from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market, queries
 from dispatcher.market.queries.logged_trips import extract_trips
 from dispatcher.measures.report import compute_reading
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import ReportReadyRequest
+from gig.v1 import pb
 from tests.support.kit import HERE, START, LatLng, MarketHarness, north
 from tests.support.market.changes import accept, quote
 from tests.support.market.scheduling import confirm, reserved, scheduling, until_pickup
 
-DELIVERY = types_pb.JOB_KIND_DELIVERY
+DELIVERY = pb.JOB_KIND_DELIVERY
 SLOW = HERE
 FAST = north(200)
 
@@ -42,14 +39,14 @@ def market(jobs_per_offer: int = 1) -> MarketHarness:
     return harness
 
 
-def assign(harness: MarketHarness, job_id: str = "job", **more: object) -> job_pb.Job:
+def assign(harness: MarketHarness, job_id: str = "job", **more: object) -> pb.Job:
     harness.place(job_id, kind=DELIVERY, **more)
     harness.round()
     harness.answer(harness.job(job_id).offer_id)
     return harness.job(job_id)
 
 
-def deliver(harness: MarketHarness, job_id: str, waits_s: int) -> job_pb.Job:
+def deliver(harness: MarketHarness, job_id: str, waits_s: int) -> pb.Job:
     """Wait at the shop, and take 2 min at the door."""
     for step, then_s in ("ARRIVED", waits_s), ("PICKED_UP", 400), ("ARRIVED_AT_DROPOFF", 120), ("COMPLETED", 0):
         harness.progress(step, job_id, occurred_time=timestamp(harness.now))
@@ -57,9 +54,9 @@ def deliver(harness: MarketHarness, job_id: str, waits_s: int) -> job_pb.Job:
     return harness.job(job_id)
 
 
-def report(harness: MarketHarness, in_s: int | None = None, by: str = "ann", role: str = "client") -> job_pb.Job:
+def report(harness: MarketHarness, in_s: int | None = None, by: str = "ann", role: str = "client") -> pb.Job:
     ready = None if in_s is None else timestamp(harness.now + in_s * SECOND)
-    harness.do(Command(ReportReadyRequest(job_id="job", reporter_id=by, ready_time=ready), role=role))
+    harness.do(Command(pb.ReportReadyRequest(job_id="job", reporter_id=by, ready_time=ready), role=role))
     return harness.job()
 
 
@@ -68,8 +65,8 @@ def estimate_s(harness: MarketHarness, shop: LatLng) -> int:
     return (timestamp_us(job.estimated_ready_time) - harness.now) // SECOND
 
 
-def waiting(price: types_pb.Price) -> int:
-    return sum(line.minor_units for line in price.lines if line.kind == types_pb.PRICE_LINE_KIND_WAITING)
+def waiting(price: pb.Price) -> int:
+    return sum(line.minor_units for line in price.lines if line.kind == pb.PRICE_LINE_KIND_WAITING)
 
 
 def check(harness: MarketHarness) -> None:
@@ -152,7 +149,7 @@ def test_a_report_moves_the_plan_without_a_new_price_or_consent(order, in_s, by,
     pickup_us = timestamp_us(queries.courier(harness.market, "bo").plan[0].expected_time)
     assert pickup_us == pytest.approx(START + (in_s or 0) * SECOND, abs=60 * SECOND)
     check(harness)
-    assert deliver(harness, "job", in_s or 30).state == job_pb.JOB_STATE_COMPLETED
+    assert deliver(harness, "job", in_s or 30).state == pb.JOB_STATE_COMPLETED
     check(harness)
 
 
@@ -189,7 +186,7 @@ def test_a_changed_pickup_time_replaces_estimate_and_report() -> None:
     pickup = timestamp(START + 900 * SECOND)
     harness.place(kind=DELIVERY)
     report(harness, 3000)
-    job = accept(harness, quote(harness, pickup=job_service_pb.Pickup(after=pickup)))
+    job = accept(harness, quote(harness, pickup=pb.Pickup(after=pickup)))
     ordered_so = market().place(kind=DELIVERY, pickup_after=pickup)
     for field in "median_time", "promise_time":
         expected_us = timestamp_us(getattr(ordered_so.arrival, field))

@@ -25,10 +25,7 @@ from dispatcher.market.job_model.cash import list_cash_due
 from dispatcher.market.job_model.stops import DROPOFF_ID
 from dispatcher.market.shared.late_work import MAX_REPORT_VERSIONS
 from dispatcher.market.state.feature import TouchedRecords
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1 import pb
 from tests.dispatcher.market.changes.test_kept_codes import change
 from tests.dispatcher.market.operations.test_handovers import END, hand_over, paid
 from tests.support.kit import HERE, MarketHarness, intervention, stop
@@ -39,7 +36,7 @@ from tests.support.phones import between
 class Shop(MarketHarness):
     """Bo has accepted a delivery with $3 to collect at a stop and $35 at the drop-off. ``row``: as in the tables."""
 
-    row = job_pb.Job()
+    row = pb.Job()
 
     def __init__(self, rules: str = 'name = "shop"', **more: object) -> None:
         chosen = policy.apply_changes(policy.load("plain"), rules)
@@ -54,7 +51,7 @@ class Shop(MarketHarness):
         self.fare = self.row.fare.total.minor_units
         self.pay = self.row.pay.total.minor_units
 
-    def do(self, command: Command) -> list[events_pb.Event]:
+    def do(self, command: Command) -> list[pb.Event]:
         events = super().do(replace(command, past=commands.PastJob(job=self.row)))
         self.row = queries.jobs(self.market).get("job") or next(
             filter(None, map(get_changed_past_job, events)), self.row
@@ -151,7 +148,7 @@ def test_the_erasure_of_a_courier_removes_their_reasons(kind: str) -> None:
 
 
 def lose_contact(shop: Shop) -> None:
-    shop.do(Command(events_pb.ContactLost(courier_id="bo", last_heard_time=timestamp(shop.now))))
+    shop.do(Command(pb.ContactLost(courier_id="bo", last_heard_time=timestamp(shop.now))))
     shop.wait(3 * 3600)
     shop.end_lost_delivery()
     shop.row = shop.job()
@@ -166,8 +163,8 @@ def let_cy_deliver(shop: Shop) -> None:
 LOSSES = [
     (False, lambda shop: shop.desk("cancel_job")),
     (False, lambda shop: shop.desk("unassign_job")),
-    (False, lambda shop: shop.do(Command(GoOfflineRequest(courier_id="bo")))),
-    (False, lambda shop: shop.do(Command(CancelJobRequest(client_id="ann", job_id="job")))),
+    (False, lambda shop: shop.do(Command(pb.GoOfflineRequest(courier_id="bo")))),
+    (False, lambda shop: shop.do(Command(pb.CancelJobRequest(client_id="ann", job_id="job")))),
     (True, lambda shop: shop.desk("record_step", completion={"step": "PROGRESS_STEP_FAILED"})),
     (True, lambda shop: hand_over(shop, share=0.2)),
     (True, let_cy_deliver),
@@ -199,7 +196,7 @@ def test_work_on_a_lost_job_counts_once_and_only_by_an_operator(
         shop.progress("COMPLETED", courier_id="eve")
     before = paid(shop)
     taken = 3500 + shop.fare * pays_cash if amounts[1] is None else amounts[1]
-    proof = job_pb.ProofFile(kind=job_pb.PROOF_KIND_PHOTO, sha256="ab" * 32)
+    proof = pb.ProofFile(kind=pb.PROOF_KIND_PHOTO, sha256="ab" * 32)
     shop.do(Command(commands.AddProof(courier_id="bo", job_id="job", proof=proof)))
     if first == "skipped":
         taken += 0 if lose is let_cy_deliver else 300
@@ -225,7 +222,7 @@ def test_work_on_a_lost_job_counts_once_and_only_by_an_operator(
         deliver()
     after = paid(shop)
     assert (after["bo"], after["ann"], sum(shop.cash())) == (shop.pay, shop.fare, taken)
-    assert (shop.row.state, len(shop.row.proofs)) == (job_pb.JOB_STATE_COMPLETED, 1)
+    assert (shop.row.state, len(shop.row.proofs)) == (pb.JOB_STATE_COMPLETED, 1)
     assert not queries.late_reports(shop.market)
 
 

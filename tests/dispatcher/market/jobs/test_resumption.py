@@ -12,8 +12,7 @@ from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.market import queries
-from gig.v1.courier_service_pb2 import GoOfflineRequest, ReportProgressRequest
-from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1 import pb
 from tests.support.kit import THERE, MarketHarness, intervention
 from tests.support.phones import PhoneBench
 
@@ -90,7 +89,7 @@ def test_a_late_report_brings_back_a_job_that_nobody_holds(meanwhile: Meanwhile,
         give_to_cy,
         let_cy_finish_long_ago,
         take_another_job,
-        lambda harness: harness.do(Command(CancelJobRequest(client_id="ann", job_id="job", reason=""))),
+        lambda harness: harness.do(Command(pb.CancelJobRequest(client_id="ann", job_id="job", reason=""))),
     ],
 )
 def test_late_reports_about_a_job_that_cannot_return_wait_for_one_decision_that_pays(meanwhile: Meanwhile) -> None:
@@ -100,7 +99,7 @@ def test_late_reports_about_a_job_that_cannot_return_wait_for_one_decision_that_
     meanwhile(harness)
     for step in ("PICKED_UP", "PICKED_UP", "COMPLETED"):
         progress = {"job_id": "job", "step": f"PROGRESS_STEP_{step}"}
-        harness.do(Command(ReportProgressRequest(courier_id="bo", progress=progress), past=past))
+        harness.do(Command(pb.ReportProgressRequest(courier_id="bo", progress=progress), past=past))
     assert [len(late.waiting) for late in queries.late_reports(harness.market)] == [2]
     harness.do(replace(intervention("accept_report", "job", operator_id="olga", reason="done"), past=past))
     assert harness.balances()[0] == pay
@@ -110,7 +109,7 @@ def test_late_reports_about_a_job_that_cannot_return_wait_for_one_decision_that_
 @pytest.mark.parametrize(
     "by",
     [
-        Command(GoOfflineRequest(courier_id="bo")),
+        Command(pb.GoOfflineRequest(courier_id="bo")),
         intervention("unassign_job", "job", operator_id="olga", reason="asked"),
         intervention("end_shift", "bo", operator_id="olga", reason="asked"),
     ],

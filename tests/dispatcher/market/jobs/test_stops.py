@@ -10,8 +10,7 @@ from dispatcher.core.times import SECOND, duration, duration_us, timestamp, time
 from dispatcher.languages.reasons import format_record_reason
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.stops import DROPOFF_ID, LAST
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from tests.support.kit import HERE, START, THERE, MarketHarness, place_at, stop
 from tests.support.market.offers import sharing
 from tests.support.market.plans import checked_plan
@@ -21,11 +20,11 @@ SECOND_STOP = (40.757, -73.973)
 SOON = timestamp(START + 60 * SECOND)
 LATER = timestamp(START + 900 * SECOND)
 RIDE = {"stops": [stop(FIRST), stop(SECOND_STOP)]}
-PARCEL = types_pb.Load(parcels=1)
-TWO = types_pb.Load(parcels=2)
+PARCEL = pb.Load(parcels=1)
+TWO = pb.Load(parcels=2)
 ROUND = {
-    "kind": types_pb.JOB_KIND_DELIVERY,
-    "load": types_pb.Load(parcels=3),
+    "kind": pb.JOB_KIND_DELIVERY,
+    "load": pb.Load(parcels=3),
     "stops": [stop(FIRST, unloaded=PARCEL), stop(SECOND_STOP, unloaded=PARCEL)],
 }
 
@@ -33,7 +32,7 @@ ROUND = {
 def under_way(**spec: object) -> MarketHarness:
     """Return a market in which Bo has picked up a job with these properties."""
     harness = MarketHarness()
-    harness.online(capacity=types_pb.Load(persons=4, parcels=4))
+    harness.online(capacity=pb.Load(persons=4, parcels=4))
     harness.place(**spec)
     harness.round()
     harness.answer(harness.job().offer_id)
@@ -44,7 +43,7 @@ def under_way(**spec: object) -> MarketHarness:
 
 def plan(harness: MarketHarness) -> list[tuple[str, int]]:
     stops = queries.courier(harness.market, "bo").plan
-    return [(job_pb.StopPurpose.Name(one.purpose).removeprefix("STOP_PURPOSE_"), one.stop_id) for one in stops]
+    return [(pb.StopPurpose.Name(one.purpose).removeprefix("STOP_PURPOSE_"), one.stop_id) for one in stops]
 
 
 def test_a_ride_with_two_way_points_is_served_in_order() -> None:
@@ -79,7 +78,7 @@ def test_a_tariff_can_charge_and_pay_for_each_stop() -> None:
     chosen.pays[0].per_stop = 100
     job = MarketHarness(chosen).place(**RIDE)
     for price, amount in ((job.fare, 300), (job.pay, 200)):
-        (line,) = [line for line in price.lines if line.kind == types_pb.PRICE_LINE_KIND_STOPS]
+        (line,) = [line for line in price.lines if line.kind == pb.PRICE_LINE_KIND_STOPS]
         assert (line.minor_units, format_record_reason(line).partition(" × ")[0]) == (amount, "2 stops")
 
 
@@ -87,12 +86,12 @@ def test_one_failed_stop_does_not_end_the_job() -> None:
     harness = under_way(**ROUND)
     pay = harness.job().pay.total.minor_units
     harness.progress("FAILED", stop=1, reason="nobody at home")
-    assert (harness.job().stops[1].state, harness.job().stops[1].reason) == (job_pb.STOP_STATE_FAILED, "nobody at home")
+    assert (harness.job().stops[1].state, harness.job().stops[1].reason) == (pb.STOP_STATE_FAILED, "nobody at home")
     harness.progress("COMPLETED", stop=2)
     harness.progress("COMPLETED")
-    assert harness.job().stops[-1].purpose == job_pb.STOP_PURPOSE_RETURN
+    assert harness.job().stops[-1].purpose == pb.STOP_PURPOSE_RETURN
     harness.progress("COMPLETED")
-    assert harness.job().outcome == job_pb.JOB_OUTCOME_RETURNED
+    assert harness.job().outcome == pb.JOB_OUTCOME_RETURNED
     assert harness.job().money.pay_minor_units > pay
 
 
@@ -122,7 +121,7 @@ def test_apps_that_know_only_pickup_and_drop_off_can_complete_the_job() -> None:
 
 
 def test_a_stop_with_a_proof_must_be_reported_with_it() -> None:
-    harness = under_way(stops=[stop(FIRST, proof=job_pb.PROOF_KIND_CODE)])
+    harness = under_way(stops=[stop(FIRST, proof=pb.PROOF_KIND_CODE)])
     with pytest.raises(WrongState, match="stop 1 requires proof"):
         harness.progress("COMPLETED")
     with pytest.raises(WrongState, match="ask for it at stop 1"):
@@ -135,13 +134,13 @@ def test_a_stop_with_a_proof_must_be_reported_with_it() -> None:
 
 
 def test_a_courier_needs_room_for_the_largest_load_on_the_way() -> None:
-    family = types_pb.Load(persons=3)
+    family = pb.Load(persons=3)
     harness = MarketHarness()
-    harness.online("small", capacity=types_pb.Load(persons=3))
-    harness.place(load=types_pb.Load(persons=1), stops=[stop(FIRST, loaded=family), stop(SECOND_STOP, unloaded=family)])
+    harness.online("small", capacity=pb.Load(persons=3))
+    harness.place(load=pb.Load(persons=1), stops=[stop(FIRST, loaded=family), stop(SECOND_STOP, unloaded=family)])
     harness.round()
     assert harness.state() == "QUEUED"
-    harness.online("large", capacity=types_pb.Load(persons=4))
+    harness.online("large", capacity=pb.Load(persons=4))
     harness.round()
     assert harness.job().courier_id == "large"
 
@@ -149,8 +148,7 @@ def test_a_courier_needs_room_for_the_largest_load_on_the_way() -> None:
 def test_more_cannot_get_out_than_is_in_the_vehicle() -> None:
     with pytest.raises(InvalidField, match=r"spec.stops\[1\].unloaded.parcels: must be at most 1"):
         MarketHarness().place(
-            **ROUND
-            | {"load": types_pb.Load(parcels=2), "stops": [ROUND["stops"][0], stop(THERE, unloaded=ROUND["load"])]}
+            **ROUND | {"load": pb.Load(parcels=2), "stops": [ROUND["stops"][0], stop(THERE, unloaded=ROUND["load"])]}
         )
 
 
@@ -200,7 +198,7 @@ def test_a_rider_joins_between_the_stops_of_another_ride() -> None:
     chosen = sharing()
     chosen.matching.promise.detour_share = chosen.matching.promise.ride_detour_share = 1.0
     harness = MarketHarness(chosen)
-    harness.online(at=HERE, capacity=types_pb.Load(persons=4))
+    harness.online(at=HERE, capacity=pb.Load(persons=4))
     harness.place("ann's", stops=[stop(FIRST)])
     harness.round()
     harness.answer(harness.job("ann's").offer_id)
@@ -208,7 +206,7 @@ def test_a_rider_joins_between_the_stops_of_another_ride() -> None:
     harness.place("cy's", client_id="cy", pickup=FIRST, dropoff=SECOND_STOP)
     harness.round()
     offer = queries.offers(harness.market)[harness.job("cy's").offer_id]
-    assert [(one.job_id, one.purpose) for one in offer.plan][-1] == ("ann's", job_pb.STOP_PURPOSE_DROPOFF)
+    assert [(one.job_id, one.purpose) for one in offer.plan][-1] == ("ann's", pb.STOP_PURPOSE_DROPOFF)
     assert len(offer.plan) == 4
     harness.answer(offer.offer_id)
     checked = checked_plan(harness, "bo", queries.courier(harness.market, "bo").plan)
@@ -225,7 +223,7 @@ def test_the_log_of_jobs_with_stops_rebuilds_the_market() -> None:
 def test_an_offer_names_the_areas_of_all_stops_but_no_address() -> None:
     harness = MarketHarness()
     harness.online()
-    harness.place(stops=[job_pb.Stop(place=types_pb.Place(position=place_at(FIRST).position, label="12 Elm Street"))])
+    harness.place(stops=[pb.Stop(place=pb.Place(position=place_at(FIRST).position, label="12 Elm Street"))])
     harness.round()
     offer = queries.offers(harness.market)[harness.job().offer_id]
     assert (offer.stops, len(offer.jobs[0].stop_areas)) == (3, 1)

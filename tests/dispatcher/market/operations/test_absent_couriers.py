@@ -6,8 +6,7 @@ import pytest
 
 from dispatcher.core.commands import Command
 from dispatcher.market import Market, queries
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, intervention
 from tests.support.logs import violations
 from tests.support.market.operations import AGREED, BY, OFFER, assign, to
@@ -17,10 +16,10 @@ from tests.support.market.scheduling import confirm, scheduled, until_pickup
 @pytest.fixture(params=["invited", "offline"])
 def harness(request):
     harness = MarketHarness()
-    harness.do(Command(SetProfileRequest(person_id="bo", roles=["courier"])))
+    harness.do(Command(pb.SetProfileRequest(person_id="bo", roles=["courier"])))
     if request.param == "offline":
         harness.online()
-        harness.do(Command(GoOfflineRequest(courier_id="bo")))
+        harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     yield harness
     assert violations(harness.log) == []
     assert Market.replay(harness.log).snapshot() == harness.market.snapshot()

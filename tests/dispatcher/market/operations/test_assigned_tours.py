@@ -9,9 +9,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.market import queries
 from gig.client import delivery
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import PlaceJobRequest
-from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, intervention
 from tests.support.market.operations import AGREED, BY, assign, to
 
@@ -23,11 +21,11 @@ PARCELS = [f"p{number}" for number in range(12)]
 def harness() -> MarketHarness:
     """Return a market with parcels of two clients at one shop. One client's profile says that they are parcels."""
     harness = MarketHarness(policy.load("delivery"))
-    harness.online(vehicle_type=types_pb.VEHICLE_TYPE_CARGO_BIKE)
-    harness.do(Command(SetProfileRequest(person_id="ann", goods=types_pb.GOODS_PARCEL)))
+    harness.online(vehicle_type=pb.VEHICLE_TYPE_CARGO_BIKE)
+    harness.do(Command(pb.SetProfileRequest(person_id="ann", goods=pb.GOODS_PARCEL)))
     for number in reversed(range(len(PARCELS))):
         spec = delivery(HERE, (HERE[0] + 0.002 * (number + 1), HERE[1]), goods=None if number else "parcel")
-        harness.do(Command(PlaceJobRequest(client_id="ann" if number else "dee", spec=spec), PARCELS[number]))
+        harness.do(Command(pb.PlaceJobRequest(client_id="ann" if number else "dee", spec=spec), PARCELS[number]))
     return harness
 
 
@@ -62,7 +60,7 @@ def test_an_agreed_tour_replaces_the_open_offers_of_its_parcels(harness: MarketH
 
 
 def test_a_courier_gets_all_parcels_or_none(harness: MarketHarness) -> None:
-    harness.online("cy", vehicle_type=types_pb.VEHICLE_TYPE_BICYCLE)
+    harness.online("cy", vehicle_type=pb.VEHICLE_TYPE_BICYCLE)
     with pytest.raises(WrongState, match="more room"):
         give(harness, PARCELS, courier_id="cy", mode=AGREED)
     assign(harness, "p11", courier_id="cy", mode=AGREED)

@@ -13,12 +13,7 @@ from dispatcher.explain.index import find_decisions
 from dispatcher.languages.reasons import copy_with_sentences, format_record_reason
 from dispatcher.market import queries
 from dispatcher.market.job_model.stops import DROPOFF_ID
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.oversight_service_pb2 import SetBlockRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, intervention, north, place_at
 from tests.support.logs import violations
 from tests.support.market.changes import move_stop
@@ -88,15 +83,15 @@ def test_a_plan_that_breaks_constraints_needs_their_acceptance_by_name() -> None
 
 def test_no_operator_can_overload_a_vehicle() -> None:
     harness = MarketHarness()
-    harness.online(capacity=types_pb.Load(persons=1))
-    harness.place(load=types_pb.Load(persons=3))
+    harness.online(capacity=pb.Load(persons=1))
+    harness.place(load=pb.Load(persons=3))
     with pytest.raises(WrongState, match=r"not enough seats \(2 short\)"):
         assign(harness, accepted_violations=frozenset({"capacity_persons"}))
 
 
 def test_a_blocked_pair_stays_apart() -> None:
     harness = waiting()
-    harness.do(Command(SetBlockRequest(client_id="ann", courier_id="bo", blocked=True, operator_id="olu")))
+    harness.do(Command(pb.SetBlockRequest(client_id="ann", courier_id="bo", blocked=True, operator_id="olu")))
     with pytest.raises(WrongState, match="SetBlock"):
         assign(harness, mode=AGREED, accepted_violations=frozenset({"excluded"}))
 
@@ -150,19 +145,19 @@ def test_a_rider_whose_car_comes_after_the_promised_arrival_cancels_without_faul
     assign(harness, mode=AGREED)
     assign(harness, "next", mode=AGREED)
     harness.wait(200)  # longer than the grace period
-    events = harness.do(Command(CancelJobRequest(client_id="cy", job_id="next")))
-    assert events[0].job_cancelled.fault == job_pb.FAULT_PLATFORM
+    events = harness.do(Command(pb.CancelJobRequest(client_id="cy", job_id="next")))
+    assert events[0].job_cancelled.fault == pb.FAULT_PLATFORM
 
 
 def test_a_busy_courier_gets_one_more_job_only_if_the_policy_allows_it() -> None:
     harness = MarketHarness()
     harness.assign()
-    harness.place("other", kind=types_pb.JOB_KIND_DELIVERY)
+    harness.place("other", kind=pb.JOB_KIND_DELIVERY)
     with pytest.raises(WrongState, match="the policy allows 1"):
         assign(harness, "other", mode=AGREED)
     harness = MarketHarness(policy.load("shared"))
     harness.hold(["job"])
-    harness.place("other", kind=types_pb.JOB_KIND_DELIVERY)
+    harness.place("other", kind=pb.JOB_KIND_DELIVERY)
     assign(harness, "other", mode=AGREED, accepted_violations=frozenset({"promise", "latest", "ride"}))
     plan = [stop.job_id for stop in queries.courier(harness.market, "bo").plan]
     assert sorted(plan) == ["job", "job", "other", "other"]
@@ -174,7 +169,7 @@ def test_an_unassigned_job_waits_again_and_the_courier_is_not_at_fault() -> None
     events = harness.do(intervention("unassign_job", "job", **BY))
     assert (harness.state(), harness.courier_state()) == ("QUEUED", "FREE")
     released = next(event.job_released for event in events if event.HasField("job_released"))
-    assert (released.fault, format_record_reason(released)) == (job_pb.FAULT_NOBODY, "this was an operator's decision")
+    assert (released.fault, format_record_reason(released)) == (pb.FAULT_NOBODY, "this was an operator's decision")
 
 
 def test_a_job_on_board_cannot_change_its_courier() -> None:
@@ -247,8 +242,8 @@ def test_everybody_concerned_gets_an_explanation_and_no_courier_learns_of_anothe
     found = {}
     for event in events:
         for key in find_decisions(event):
-            if key.kind == transparency_pb.DECISION_KIND_INTERVENTION:
-                decision = explain(event, key.decision_id, key.person_id, policy_pb.Policy())
+            if key.kind == pb.DECISION_KIND_INTERVENTION:
+                decision = explain(event, key.decision_id, key.person_id, pb.Policy())
                 found[key.person_id] = decision.sentence
     assert found == {
         "bo": "An operator gave job job to another courier. Reason: the client is ill",
@@ -261,8 +256,8 @@ def test_everybody_concerned_gets_an_explanation_and_no_courier_learns_of_anothe
 def test_an_offer_of_an_operator_says_so() -> None:
     event = next(event for event in assign(waiting()) if event.HasField("offer_made"))
     offer = event.offer_made.offer
-    decision = explain(event, offer.offer_id, "bo", policy_pb.Policy())
-    assert decision.decider == transparency_pb.DECIDER_HUMAN
+    decision = explain(event, offer.offer_id, "bo", pb.Policy())
+    assert decision.decider == pb.DECIDER_HUMAN
     assert offer.intervention_decision_id in decision.sentence
     assert (offer.pay.minor_units > 0, offer.pickup_duration.seconds >= 0) == (True, True)
 

@@ -8,8 +8,7 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import NotFound, WrongState
 from dispatcher.market import Market, queries
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1 import pb
 from tests.support.kit import THERE, MarketHarness, intervention
 from tests.support.logs import violations
 from tests.support.market.operations import AGREED, BY, OFFER, assign, to
@@ -93,7 +92,7 @@ def test_a_courier_whom_an_operator_chooses_for_a_scheduled_job_does_it(chosen, 
     harness = MarketHarness(chosen)
     harness.online("bo", THERE)
     if offline:
-        harness.do(Command(GoOfflineRequest(courier_id="bo")))
+        harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     harness.online("cy")
     scheduled(harness, in_s=in_s)
     harness.wait(0)
@@ -123,7 +122,7 @@ def test_a_job_of_a_series_can_be_reserved_by_hand() -> None:
 def test_a_job_that_its_chosen_courier_does_not_confirm_goes_to_others() -> None:
     harness = MarketHarness()
     harness.online()
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     harness.online("cy")
     scheduled(harness)
     assign(harness, mode=AGREED)
@@ -152,7 +151,7 @@ def test_an_operator_pins_jobs_that_overlap_but_none_that_exceeds_the_vehicle(mo
     scheduled(harness)
     scheduled(harness, "same time")
     scheduled(harness, "later", in_s=14 * HOUR)
-    scheduled(harness, "large", in_s=16 * HOUR, load=types_pb.Load(persons=6))
+    scheduled(harness, "large", in_s=16 * HOUR, load=pb.Load(persons=6))
     assign(harness, mode=mode)
     assign(harness, "later", mode=mode)
     with pytest.raises(WrongState, match="cannot reserve"):

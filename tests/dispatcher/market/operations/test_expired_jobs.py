@@ -12,10 +12,7 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, duration, timestamp, timestamp_us
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market, queries
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import QuoteJobRequest
-from gig.v1.oversight_service_pb2 import SetZonesRequest
+from gig.v1 import pb
 from tests.support.kit import START, THERE, MarketHarness, intervention, spec, stop
 from tests.support.logs import violations
 from tests.support.market.operations import BY
@@ -32,22 +29,22 @@ SPECS = {
     "now": {},
     "scheduled": {"pickup_after": later(2)},
     "pickup window": {"pickup_after": later(1), "pickup_before": later(2)},
-    "deadline": {"kind": types_pb.JOB_KIND_DELIVERY, "dropoff_before": later(2), "hard_dropoff_window": True},
+    "deadline": {"kind": pb.JOB_KIND_DELIVERY, "dropoff_before": later(2), "hard_dropoff_window": True},
     "window at a stop": {
-        "kind": types_pb.JOB_KIND_DELIVERY,
+        "kind": pb.JOB_KIND_DELIVERY,
         "stops": [stop(THERE, after=later(1), before=later(2), hard_window=True)],
     },
 }
 
 
-def expired(harness: MarketHarness, **more: object) -> job_pb.Job:
+def expired(harness: MarketHarness, **more: object) -> pb.Job:
     harness.place(**more)
     while harness.state() != "EXPIRED":
         harness.wait((harness.market.next_due() - harness.now) / SECOND)
     return copy_message(harness.job())
 
 
-def retry(harness: MarketHarness, job: job_pb.Job, delay_s: int = 0) -> None:
+def retry(harness: MarketHarness, job: pb.Job, delay_s: int = 0) -> None:
     harness.do(
         intervention("retry_matching", "job", delay=duration(delay_s * SECOND), past=commands.PastJob(job=job), **BY)
     )
@@ -96,7 +93,9 @@ def test_a_job_outside_new_zones_stays_expired() -> None:
     job = expired(harness)
     harness.do(
         Command(
-            SetZonesRequest(geojson=collection(square(10, 10, 1, name="far", rule="service_area")), operator_id="olu")
+            pb.SetZonesRequest(
+                geojson=collection(square(10, 10, 1, name="far", rule="service_area")), operator_id="olu"
+            )
         )
     )
     with pytest.raises(WrongState, match="cannot be queued again"):
@@ -107,14 +106,14 @@ def test_neither_a_quote_nor_the_job_of_an_erased_client_is_queued() -> None:
     harness = MarketHarness()
     with pytest.raises(WrongState, match="erased"):
         retry(harness, expired(harness, client_id="erased-0123456789abcdef"))
-    harness.do(Command(QuoteJobRequest(client_id="ann", spec=spec()), item_id="quote"))
+    harness.do(Command(pb.QuoteJobRequest(client_id="ann", spec=spec()), item_id="quote"))
     harness.wait(600)
     with pytest.raises(WrongState, match="expired"):
         harness.do(intervention("retry_matching", "quote", **BY))
 
 
 def test_the_last_offer_of_a_delivery_has_its_full_time_and_does_not_move_the_expiry() -> None:
-    ordered = {"kind": types_pb.JOB_KIND_DELIVERY, "pickup_before": later(1 / 120), "hard_pickup_window": True}
+    ordered = {"kind": pb.JOB_KIND_DELIVERY, "pickup_before": later(1 / 120), "hard_pickup_window": True}
     alone = MarketHarness(policy.load("colorado"))
     harness = MarketHarness(policy.load("colorado"))
     expired(alone, **ordered)

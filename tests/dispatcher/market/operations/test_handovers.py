@@ -10,11 +10,7 @@ from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.stops import DROPOFF_ID, LAST, get_route
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.job_service_pb2 import QuoteChangeRequest
-from gig.v1.pay_service_pb2 import AddExpenseRequest
+from gig.v1 import pb
 from tests.support.accounts import totals
 from tests.support.kit import HERE, MarketHarness, intervention, place_at, stop
 from tests.support.logs import violations
@@ -22,12 +18,12 @@ from tests.support.market.operations import AGREED, BY, assign, to
 from tests.support.phones import PhoneBench, between
 
 END = (40.80, -73.98)
-CODE = job_pb.PROOF_KIND_CODE
-DELIVERY = types_pb.JOB_KIND_DELIVERY
+CODE = pb.PROOF_KIND_CODE
+DELIVERY = pb.JOB_KIND_DELIVERY
 
 
-def parcels(count: int) -> types_pb.Load:
-    return types_pb.Load(parcels=count)
+def parcels(count: int) -> pb.Load:
+    return pb.Load(parcels=count)
 
 
 def aboard(
@@ -152,7 +148,7 @@ def test_a_handover_that_is_still_open_goes_to_a_third_courier_at_the_same_place
 
 def test_a_shift_that_is_closing_ends_with_the_handover() -> None:
     harness = aboard()
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     harness.online("cy")
     hand_over(harness)
     assert harness.courier_state() == "OFFLINE"
@@ -164,7 +160,7 @@ def test_the_stop_of_a_handover_cannot_be_left_out_and_costs_the_client_nothing(
     harness.online("cy")
     hand_over(harness, share=0.1)
     with pytest.raises(WrongState, match="keep the handover as the first open stop"):
-        harness.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", stops={"stops": (stop(END),)})))
+        harness.do(Command(pb.QuoteChangeRequest(client_id="ann", job_id="job", stops={"stops": (stop(END),)})))
     with pytest.raises(WrongState, match="without its load"):
         harness.progress("FAILED", courier_id="cy", stop=1)
     harness.progress("ARRIVED", courier_id="cy", stop=1)
@@ -180,9 +176,7 @@ def test_nothing_is_held_from_a_courier_who_drives_only_their_own_part() -> None
     harness.place(kind=DELIVERY, dropoff=END)
     assign(harness, courier_id="al", mode=AGREED)
     harness.progress("PICKED_UP", courier_id="al")
-    harness.do(
-        Command(AddExpenseRequest(courier_id="al", job_id="job", kind=job_pb.EXPENSE_KIND_TOLL, minor_units=200))
-    )
+    harness.do(Command(pb.AddExpenseRequest(courier_id="al", job_id="job", kind=pb.EXPENSE_KIND_TOLL, minor_units=200)))
     harness.wait(4 * 3600)
     harness.restart()
     harness.online("bo", between(HERE, END, 0.7))

@@ -16,11 +16,7 @@ from dispatcher.explain.timeline.entries import describe_event
 from dispatcher.log.privacy.erasure import redact
 from dispatcher.market import Market
 from dispatcher.market.job_model.stops import DROPOFF_ID
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.operations_service_pb2 import AdmitCourierRequest, Assignment
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, call_by, intervention, place_at
 from tests.support.market.changes import move_stop
 from tests.support.market.offers import offered
@@ -28,7 +24,7 @@ from tests.support.market.scheduling import reserved, scheduling
 
 REASON = "the restaurant has closed"
 OLU = {"operator_id": "olu", "reason": REASON}
-TO_ED = Assignment(courier_id="ed", mode=transparency_pb.ASSIGNMENT_MODE_AGREED, evidence="on the phone")
+TO_ED = pb.Assignment(courier_id="ed", mode=pb.ASSIGNMENT_MODE_AGREED, evidence="on the phone")
 
 
 def move(harness: MarketHarness) -> list:
@@ -47,7 +43,7 @@ def test_an_operator_cancels_a_job_that_waits() -> None:
     harness = MarketHarness()
     harness.place()
     cancel(harness)
-    assert (harness.state(), harness.job().ended_by) == ("CANCELLED", job_pb.ACTOR_OPERATOR)
+    assert (harness.state(), harness.job().ended_by) == ("CANCELLED", pb.ACTOR_OPERATOR)
 
 
 def test_a_cancelled_offer_frees_its_courier() -> None:
@@ -85,10 +81,10 @@ def test_client_and_courier_see_the_decision_with_its_reason_and_can_contest_it(
     keys = find_decisions(event)
     assert [key.person_id for key in keys] == ["bo", "ann"]
     for key in keys:
-        decision = explain(event, key.decision_id, key.person_id, policy_pb.Policy())
+        decision = explain(event, key.decision_id, key.person_id, pb.Policy())
         assert (decision.decider, decision.kind) == (
-            transparency_pb.DECIDER_HUMAN,
-            transparency_pb.DECISION_KIND_INTERVENTION,
+            pb.DECIDER_HUMAN,
+            pb.DECISION_KIND_INTERVENTION,
         )
         assert decision.sentence == f"An operator cancelled job job. Reason: {REASON}"
         assert decision.HasField("contest_by_time")
@@ -147,7 +143,7 @@ def test_the_history_says_that_the_operator_chose_and_how_the_courier_agreed() -
     [
         intervention("send_notice", "bo-erased", notice="Call us.", **OLU),
         intervention("end_shift", "bo-erased", **OLU),
-        Command(AdmitCourierRequest(courier_id="bo-erased", documents=(), **OLU)),
+        Command(pb.AdmitCourierRequest(courier_id="bo-erased", documents=(), **OLU)),
         intervention("adjust_pay", "bo-erased", adjustment={"minor_units": 100}, **OLU),
     ],
     ids=lambda command: type(command).__name__,
@@ -162,10 +158,10 @@ def test_an_intervention_does_not_name_its_courier_after_an_erasure(command: Com
     rows.update(zip(found.sequences, found.bodies, strict=True))
     assert not any(b"bo-erased" in body for body in rows.values())
     harness.market.rename_person(erased, found.touched)
-    assert harness.market.snapshot() == Market.replay(map(events_pb.Event.FromString, rows.values())).snapshot()
+    assert harness.market.snapshot() == Market.replay(map(pb.Event.FromString, rows.values())).snapshot()
 
 
 def test_an_admitted_courier_gets_a_notice_before_the_first_shift() -> None:
     harness = MarketHarness()
-    harness.do(Command(AdmitCourierRequest(courier_id="bo", documents=(), **OLU)))
+    harness.do(Command(pb.AdmitCourierRequest(courier_id="bo", documents=(), **OLU)))
     assert informed(harness.do(intervention("send_notice", "bo", notice="Welcome.", **OLU))) == ["bo"]

@@ -8,10 +8,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotFound, WrongState
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import Market, queries
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.job_service_pb2 import PlaceJobRequest, QuoteJobRequest
-from gig.v1.operations_service_pb2 import PauseIntakeRequest, ResumeIntakeRequest
-from gig.v1.oversight_service_pb2 import SetZonesRequest
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, place_at, spec
 from tests.support.zones import collection, square
 
@@ -20,7 +17,7 @@ HOUR_S = 3600
 
 
 def pause(harness: MarketHarness, seconds: int = HOUR_S, zone: str = "harbour") -> None:
-    harness.do(Command(PauseIntakeRequest(zone=zone, until_time=timestamp(harness.now + seconds * SECOND), **OLU)))
+    harness.do(Command(pb.PauseIntakeRequest(zone=zone, until_time=timestamp(harness.now + seconds * SECOND), **OLU)))
 
 
 @pytest.fixture
@@ -30,12 +27,12 @@ def harness() -> MarketHarness:
 
 
 def test_new_jobs_with_a_pickup_in_the_zone_are_refused_with_the_reason(harness: MarketHarness) -> None:
-    harness.do(Command(QuoteJobRequest(client_id="ann", spec=spec()), item_id="quoted"))
+    harness.do(Command(pb.QuoteJobRequest(client_id="ann", spec=spec()), item_id="quoted"))
     pause(harness)
     for command in (
-        Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="placed"),
-        Command(QuoteJobRequest(client_id="ann", spec=spec()), item_id="priced"),
-        Command(PlaceJobRequest(quote_id="quoted", client_id="ann")),
+        Command(pb.PlaceJobRequest(client_id="ann", spec=spec()), item_id="placed"),
+        Command(pb.QuoteJobRequest(client_id="ann", spec=spec()), item_id="priced"),
+        Command(pb.PlaceJobRequest(quote_id="quoted", client_id="ann")),
     ):
         with pytest.raises(WrongState, match="the harbour is flooded") as refused:
             harness.do(command)
@@ -48,16 +45,16 @@ def test_a_pause_ends_by_itself_or_by_a_call(harness: MarketHarness) -> None:
     harness.wait(HOUR_S)
     harness.place("later")
     pause(harness)
-    harness.do(Command(ResumeIntakeRequest(zone="harbour", **OLU)))
+    harness.do(Command(pb.ResumeIntakeRequest(zone="harbour", **OLU)))
     harness.place("resumed")
     with pytest.raises(WrongState, match="is not paused"):
-        harness.do(Command(ResumeIntakeRequest(zone="harbour", **OLU)))
+        harness.do(Command(pb.ResumeIntakeRequest(zone="harbour", **OLU)))
 
 
 def test_a_pickup_after_the_pause_can_be_booked(harness: MarketHarness) -> None:
     pause(harness)
     job = harness.place(pickup_after=timestamp(harness.now + 2 * HOUR_S * SECOND))
-    assert job.state == job_pb.JOB_STATE_SCHEDULED
+    assert job.state == pb.JOB_STATE_SCHEDULED
 
 
 def test_a_pause_survives_a_restart_and_ends_with_its_zone(harness: MarketHarness) -> None:
@@ -65,7 +62,7 @@ def test_a_pause_survives_a_restart_and_ends_with_its_zone(harness: MarketHarnes
     here = place_at(HERE).position
     restored = Market.restore(harness.market.snapshot())
     assert queries.find_pause(restored, here, harness.now) == queries.find_pause(harness.market, here, harness.now)
-    harness.do(Command(SetZonesRequest(geojson="", operator_id="olu")))
+    harness.do(Command(pb.SetZonesRequest(geojson="", operator_id="olu")))
     assert queries.pauses(harness.market, harness.now) == []
 
 

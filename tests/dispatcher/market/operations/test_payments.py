@@ -11,17 +11,14 @@ from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import find_decisions
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market, queries
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.pay_service_pb2 import AddTipRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, intervention
 
 OLU = {"operator_id": "olu", "reason": "the app was down"}
 DAY_S = 86_400
 
 
-def adjust(harness: MarketHarness, amount: int, **more: object) -> events_pb.OperatorActed:
+def adjust(harness: MarketHarness, amount: int, **more: object) -> pb.OperatorActed:
     past = more.pop("past", None)
     command = intervention("adjust_pay", "bo", adjustment={"minor_units": amount, **more}, past=past, **OLU)
     return harness.do(command)[0].operator_acted
@@ -43,7 +40,7 @@ def test_an_adjustment_is_explained_to_the_courier_and_balances(served: MarketHa
     adjust(served, 500, job_id="job")
     event = served.log[-1]
     (key,) = find_decisions(event)
-    decision = explain(event, key.decision_id, key.person_id, policy_pb.Policy())
+    decision = explain(event, key.decision_id, key.person_id, pb.Policy())
     expected = "An operator adjusted your pay for job job. You get $5.00. Reason: the app was down"
     assert (key.person_id, decision.sentence) == ("bo", expected)
     assert check_ledger(served.log)[1] == []
@@ -83,7 +80,7 @@ def test_pay_is_not_adjusted_for_the_job_of_another_courier(served: MarketHarnes
 
 
 def test_a_client_gets_back_at_most_what_they_paid_and_the_courier_keeps_the_pay(served: MarketHarness) -> None:
-    served.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=200)))
+    served.do(Command(pb.AddTipRequest(client_id="ann", job_id="job", minor_units=200)))
     paid = served.job().money.fare_minor_units + 200
     pay = served.job().money.pay_minor_units
     refund(served, 150)
@@ -118,5 +115,5 @@ def test_a_job_in_progress_is_not_refunded() -> None:
 def test_the_ledger_check_finds_a_refund_of_more_than_was_paid(served: MarketHarness) -> None:
     refund(served)
     twice = served.log[-2]
-    assert twice.operator_acted.intervention.kind == transparency_pb.INTERVENTION_KIND_REFUND
+    assert twice.operator_acted.intervention.kind == pb.INTERVENTION_KIND_REFUND
     assert any("exceed what its client has paid" in fault for fault in check_ledger([*served.log, twice])[1])

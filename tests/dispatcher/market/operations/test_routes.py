@@ -12,8 +12,7 @@ from dispatcher.core.errors import WrongState
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.stops import HANDOVER, PICKUP, to_stop_key
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.oversight_service_pb2 import SetBlockRequest
+from gig.v1 import pb
 from tests.sizes import costly
 from tests.support.accounts import totals
 from tests.support.kit import MarketHarness, intervention, north, place_at
@@ -87,7 +86,7 @@ def test_the_next_courier_meets_once_and_finishes_any_route_in_its_order(sizes, 
         found = {(one.job_id, one.gives) for one in queries.meetings(harness.market, name)}
         assert found == {(job_id, name == "bo") for job_id in aboard}
     assert len(queries.reserved_jobs(harness.market, "cy")) == ("reserved" in more)
-    assert all(event.job_released.fault != job_pb.FAULT_COURIER for event in events)
+    assert all(event.job_released.fault != pb.FAULT_COURIER for event in events)
     serve(harness, "cy")
     assert all(harness.state(stop.job_id) == "COMPLETED" for stop in after)
     assert (harness.courier_state(), totals(harness.market).get("bo")) == ("OFFLINE", cash)
@@ -108,6 +107,6 @@ def test_nothing_changes_if_each_job_fits_the_vehicle_but_the_whole_does_not() -
 def test_a_reservation_that_the_next_courier_cannot_take_becomes_open() -> None:
     harness = with_tours(1)
     assign(harness, scheduled(harness, "bo", 12 * HOUR, client_id="eve", **PARCEL).job_id, mode=AGREED)
-    harness.do(Command(SetBlockRequest(client_id="eve", courier_id="cy", blocked=True, **BY)))
+    harness.do(Command(pb.SetBlockRequest(client_id="eve", courier_id="cy", blocked=True, **BY)))
     hand_over(harness)
     assert (harness.job("job-0-0").courier_id, harness.job("bo").reservation.courier_id) == ("cy", "")

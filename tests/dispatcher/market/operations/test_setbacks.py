@@ -9,7 +9,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
-from gig.v1.courier_service_pb2 import AnswerOfferRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, intervention
 from tests.support.market.operations import AGREED, BY, assign
 
@@ -46,7 +46,7 @@ def test_a_declined_offer_is_listed_only_if_the_courier_is_employed(wage) -> Non
     harness.place()
     assign(harness)
     answer = {"offer_id": harness.job().offer_id, "answer": "ANSWER_DECLINE", "reason": "too heavy"}
-    harness.do(Command(AnswerOfferRequest(courier_id="bo", answer=answer)))
+    harness.do(Command(pb.AnswerOfferRequest(courier_id="bo", answer=answer)))
     assert bool(listed(harness)) == bool(wage)
 
 

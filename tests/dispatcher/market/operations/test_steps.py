@@ -15,11 +15,7 @@ from dispatcher.ledger.accounts import COURIER_CASH
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market
 from dispatcher.market.state.feature import TouchedRecords
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1 import pb
 from tests.dispatcher.market.changes.helpers import aboard
 from tests.support.accounts import open_balances
 from tests.support.kit import HERE, THERE, MarketHarness, intervention, place_at, stop
@@ -42,14 +38,14 @@ PLACES = [HERE, HERE, MIDDLE, MIDDLE, THERE, THERE]
 def accepted(*, proofs: bool = False, **more: object) -> PhoneBench:
     harness = PhoneBench(policy.load("plain"))
     harness.online()
-    stops = [stop(MIDDLE, proof=job_pb.PROOF_KIND_PHOTO if proofs else 0, collect_minor_units=300)]
-    codes = {"needs_pickup_code": True, "proof": job_pb.PROOF_KIND_CODE} if proofs else {}
-    harness.accept(kind=types_pb.JOB_KIND_DELIVERY, stops=stops, **codes, **more)
+    stops = [stop(MIDDLE, proof=pb.PROOF_KIND_PHOTO if proofs else 0, collect_minor_units=300)]
+    codes = {"needs_pickup_code": True, "proof": pb.PROOF_KIND_CODE} if proofs else {}
+    harness.accept(kind=pb.JOB_KIND_DELIVERY, stops=stops, **codes, **more)
     return harness
 
 
 def record(harness: MarketHarness, step: str = "COMPLETED", number: int = 0, **more: object) -> list:
-    chosen = courier_pb.ProgressStep.Value(f"PROGRESS_STEP_{step}")
+    chosen = pb.ProgressStep.Value(f"PROGRESS_STEP_{step}")
     past = more.pop("past", None)
     return harness.do(
         intervention("complete_job", "job", completion={"step": chosen, "stop": number, **more}, past=past, **BY)
@@ -94,7 +90,7 @@ def test_an_operator_completes_a_job_after_any_step_and_the_phone_can_repeat_the
     record(harness)
     assert (harness.state(), harness.job().ended_by, harness.courier_state()) == (
         "COMPLETED",
-        job_pb.ACTOR_OPERATOR,
+        pb.ACTOR_OPERATOR,
         "FREE",
     )
     assert (harness.balances(), harness.held(), harness.reviews()) == ((pay, fare), 0, [])
@@ -112,7 +108,7 @@ def test_the_legs_that_an_operator_vouches_for_are_paid_when_the_phone_returns()
     harness.restart()
     harness.move(MIDDLE)
     report(harness, slice(4, None))
-    assert (harness.state(), harness.held(), harness.job().ended_by) == ("COMPLETED", 0, job_pb.ACTOR_COURIER)
+    assert (harness.state(), harness.held(), harness.job().ended_by) == ("COMPLETED", 0, pb.ACTOR_COURIER)
     assert harness.log[-1].job_completed.unproven_basis_points == 0
 
 
@@ -123,10 +119,10 @@ def test_an_operator_records_other_ends_and_a_closing_shift_ends_with_them(befor
     harness = accepted()
     record(harness, before)
     if before == "PICKED_UP":
-        harness.do(Command(GoOfflineRequest(courier_id="bo")))
+        harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     harness.wait(900)
     record(harness, step)
-    assert (harness.state(), harness.job().ended_by, harness.held()) == (state, job_pb.ACTOR_OPERATOR, 0)
+    assert (harness.state(), harness.job().ended_by, harness.held()) == (state, pb.ACTOR_OPERATOR, 0)
     assert harness.courier_state() == ("OFFLINE" if before == "PICKED_UP" else "FREE")
     assert harness.balances()[0] > 0
 
@@ -149,12 +145,12 @@ def test_an_operator_records_that_nobody_was_there_and_that_the_goods_are_back()
         policy.parse('extends = "plain"\n[jobs.nobody_there]\nfollow_up = "FOLLOW_UP_KIND_RETURN"', "test")
     )
     harness.online()
-    harness.accept(kind=types_pb.JOB_KIND_DELIVERY)
+    harness.accept(kind=pb.JOB_KIND_DELIVERY)
     record(harness, "PICKED_UP")
     record(harness, "FAILED", nobody_there=True)
     record(harness)
-    assert harness.job().outcome == job_pb.JOB_OUTCOME_RETURNED
-    assert (harness.job().ended_by, harness.held()) == (job_pb.ACTOR_OPERATOR, 0)
+    assert harness.job().outcome == pb.JOB_OUTCOME_RETURNED
+    assert (harness.job().ended_by, harness.held()) == (pb.ACTOR_OPERATOR, 0)
     assert harness.balances()[0] == harness.job().pay.total.minor_units
 
 
@@ -174,11 +170,11 @@ def test_a_job_that_ended_after_lost_contact_is_completed_with_the_money_of_any_
     for harness in (usual, lost):
         harness.online()
         stops = [stop(MIDDLE, collect_minor_units=300)]
-        harness.place(kind=types_pb.JOB_KIND_DELIVERY, stops=stops, collect_minor_units=70, pays_cash=pays_cash)
+        harness.place(kind=pb.JOB_KIND_DELIVERY, stops=stops, collect_minor_units=70, pays_cash=pays_cash)
         assign(harness, mode=AGREED)
         harness.progress("PICKED_UP")
 
-    lost.do(Command(events_pb.ContactLost(courier_id="bo", last_heard_time=timestamp(lost.now))))
+    lost.do(Command(pb.ContactLost(courier_id="bo", last_heard_time=timestamp(lost.now))))
     lost.wait(3 * 3600)
     lost.end_lost_delivery()
     record(lost, number=1)
@@ -191,7 +187,7 @@ def test_a_job_that_ended_after_lost_contact_is_completed_with_the_money_of_any_
 
     done = record(lost, past=past)[-1].lost_job_completed.job
     record(usual)
-    assert (done.state, done.ended_by) == (job_pb.JOB_STATE_COMPLETED, job_pb.ACTOR_OPERATOR)
+    assert (done.state, done.ended_by) == (pb.JOB_STATE_COMPLETED, pb.ACTOR_OPERATOR)
     found = [
         (money.fare_minor_units, money.pay_minor_units, open_balances(harness.market), wrong)
         for harness, money in ((lost, done.money), (usual, usual.job().money))

@@ -21,24 +21,16 @@ from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.cash import list_cash_due
 from dispatcher.market.job_model.stops import DROPOFF_ID
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.job_service_pb2 import CancelJobRequest, QuoteChangeRequest
-from gig.v1.operations_service_pb2 import ReverseEntryRequest, SettleAccountRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
-from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
+from gig.v1 import pb
 from tests.support.accounts import open_balances, payment_of, totals
 from tests.support.kit import THERE, MarketHarness, call_by, intervention, place_at, stop
 from tests.support.phones import PhoneBench
 
 OLU = {"operator_id": "olu", "reason": "end of the month"}
-COMPLETED = courier_pb.PROGRESS_STEP_COMPLETED
+COMPLETED = pb.PROGRESS_STEP_COMPLETED
 
 
-def rules(*, on_account: bool, preset: str = "plain") -> policy_pb.Policy:
+def rules(*, on_account: bool, preset: str = "plain") -> pb.Policy:
     chosen = policy.load(preset)
     chosen.ClearField("notice_period")
     chosen.payments.on_account = on_account
@@ -78,27 +70,27 @@ def cancel_late(harness: MarketHarness) -> None:
     accept_another(harness)
     harness.progress("ARRIVED", "next")
     harness.wait(400)
-    harness.do(Command(CancelJobRequest(job_id="next", client_id="ann")))
+    harness.do(Command(pb.CancelJobRequest(job_id="next", client_id="ann")))
 
 
 def pay_toll(harness: MarketHarness) -> None:
     accept_another(harness)
     harness.progress("PICKED_UP", "next")
     harness.do(
-        Command(AddExpenseRequest(courier_id="bo", job_id="next", kind=job_pb.EXPENSE_KIND_TOLL, minor_units=250))
+        Command(pb.AddExpenseRequest(courier_id="bo", job_id="next", kind=pb.EXPENSE_KIND_TOLL, minor_units=250))
     )
 
 
 def end_pay_period(harness: MarketHarness) -> None:
     harness.serve("slow", trip_s=3000)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     harness.wait(15 * 86_400)
 
 
 PAYMENTS: dict[str, tuple[str, Callable[[MarketHarness], object]]] = {
     "tip": (
         "plain",
-        lambda harness: harness.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=300))),
+        lambda harness: harness.do(Command(pb.AddTipRequest(client_id="ann", job_id="job", minor_units=300))),
     ),
     "refund": ("plain", lambda harness: harness.do(intervention("refund", "job", refund_minor_units=200, **OLU))),
     "adjustment": (
@@ -131,7 +123,7 @@ def test_every_amount_changes_the_balances_on_account_and_none_otherwise(name: s
 def test_a_new_policy_affects_neither_earlier_amounts_nor_placed_jobs(first: bool) -> None:
     harness = served(on_account=first)
     accept_another(harness)
-    harness.do(Command(SetPolicyRequest(policy=rules(on_account=not first), operator_id="olu")))
+    harness.do(Command(pb.SetPolicyRequest(policy=rules(on_account=not first), operator_id="olu")))
     for step in ("PICKED_UP", "COMPLETED"):
         harness.progress(step, "next")
     harness.serve("last")
@@ -161,7 +153,7 @@ def test_an_account_is_settled_in_parts_and_earnings_stay(person_id: str, releas
     assert person_id not in balances(harness)
     assert harness.market.courier_view("bo").shift == shift
     with pytest.raises(WrongState, match="no open account"):
-        harness.do(Command(SettleAccountRequest(person_id=person_id, **OLU)))
+        harness.do(Command(pb.SettleAccountRequest(person_id=person_id, **OLU)))
 
 
 def test_a_settlement_needs_a_reference_and_the_ledger_check_finds_a_wrong_one() -> None:
@@ -186,7 +178,7 @@ def with_cash(cash: int) -> MarketHarness:
 
 def hand_in(harness: MarketHarness, **more: object) -> None:
     fields = {"person_id": "bo", "account": COURIER_CASH, "direction": PERSON_PAYS, "minor_units": 100}
-    harness.do(Command(SettleAccountRequest(reference="cash box", **OLU, **fields | more)))
+    harness.do(Command(pb.SettleAccountRequest(reference="cash box", **OLU, **fields | more)))
 
 
 @pytest.mark.parametrize("release", [False, True])
@@ -236,7 +228,7 @@ def test_the_ledger_check_finds_a_second_reversal() -> None:
     harness = with_cash(100)
     before = balances(harness)
     hand_in(harness)
-    reversal = commands.ReverseEntry(operator_id="olu", asked=ReverseEntryRequest(**OLU), entry=harness.log[-1])
+    reversal = commands.ReverseEntry(operator_id="olu", asked=pb.ReverseEntryRequest(**OLU), entry=harness.log[-1])
     harness.do(Command(reversal))
     assert balances(harness) == before
     harness.do(Command(reversal))
@@ -280,9 +272,7 @@ def test_the_courier_owes_the_cash_of_each_served_stop_and_the_client_is_owed_it
 ) -> None:
     between = stop((40.755, -73.975), collect_minor_units=1000)
     harness = picked_up(on_account=on_account, pays_cash=pays_cash, collect_minor_units=2500, stops=[between])
-    harness.do(
-        Command(AddExpenseRequest(courier_id="bo", job_id="job", kind=job_pb.EXPENSE_KIND_TOLL, minor_units=250))
-    )
+    harness.do(Command(pb.AddExpenseRequest(courier_id="bo", job_id="job", kind=pb.EXPENSE_KIND_TOLL, minor_units=250)))
     if at_stop:
         harness.progress(at_stop, stop=1)
     ENDS[end](harness)
@@ -301,9 +291,7 @@ def test_a_review_holds_the_expenses_of_a_cash_job_but_not_the_cash() -> None:
     harness.online()
     harness.accept(pays_cash=True)
     harness.progress("PICKED_UP")
-    harness.do(
-        Command(AddExpenseRequest(courier_id="bo", job_id="job", kind=job_pb.EXPENSE_KIND_TOLL, minor_units=250))
-    )
+    harness.do(Command(pb.AddExpenseRequest(courier_id="bo", job_id="job", kind=pb.EXPENSE_KIND_TOLL, minor_units=250)))
     harness.progress("COMPLETED")  # without moving
     job = harness.job()
     assert job.money.held_minor_units >= 250
@@ -319,7 +307,7 @@ def test_tips_and_refunds_of_a_cash_job_stay_open_also_when_the_job_has_left_the
     assert balances(harness) == {"bo": legs_of(harness, "bo") - job.fare.total.minor_units}
     (offered,) = next(event for event in harness.log if event.HasField("offer_made")).offer_made.offer.jobs
     assert [one.amount for one in offered.cash] == [job.fare.total]
-    harness.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=300)))
+    harness.do(Command(pb.AddTipRequest(client_id="ann", job_id="job", minor_units=300)))
     harness.wait(30 * 86_400)
     harness.do(intervention("adjust_pay", "bo", adjustment={"minor_units": 70}, **OLU))
     assert queries.jobs(harness.market).get("job") is None
@@ -347,14 +335,14 @@ def test_a_change_cannot_add_more_cash_than_the_policy_allows() -> None:
     harness = picked_up()
     stops = (stop((40.755, -73.975), collect_minor_units=100_001),)
     with pytest.raises(InvalidField, match="can collect at most"):
-        harness.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", stops={"stops": stops})))
+        harness.do(Command(pb.QuoteChangeRequest(client_id="ann", job_id="job", stops={"stops": stops})))
 
 
 @pytest.mark.parametrize(("sent", "due"), [(0, 2500), (1800, 1800)])
 def test_a_change_keeps_the_cash_on_delivery_unless_it_sets_another_amount(sent: int, due: int) -> None:
     harness = picked_up(collect_minor_units=2500)
-    dropoff = job_service_pb.Dropoff(place=place_at((40.77, -73.96)), collect_minor_units=sent)
-    harness.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", dropoff=dropoff)))
+    dropoff = pb.Dropoff(place=place_at((40.77, -73.96)), collect_minor_units=sent)
+    harness.do(Command(pb.QuoteChangeRequest(client_id="ann", job_id="job", dropoff=dropoff)))
     assert harness.job().change.stops[-1].collect_minor_units == due
 
 
@@ -402,11 +390,9 @@ def test_held_money_keeps_the_accounts_of_both_sides_open_for_an_erasure(wait_s:
     harness.online()
     harness.accept()
     harness.progress("PICKED_UP")
-    harness.do(
-        Command(AddExpenseRequest(courier_id="bo", job_id="job", kind=job_pb.EXPENSE_KIND_TOLL, minor_units=900))
-    )
+    harness.do(Command(pb.AddExpenseRequest(courier_id="bo", job_id="job", kind=pb.EXPENSE_KIND_TOLL, minor_units=900)))
     harness.progress("COMPLETED")
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     harness.wait(wait_s)
     for person_id in ("ann", "bo"):
         settle(harness, person_id)
@@ -420,7 +406,7 @@ def test_wages_never_go_on_account() -> None:
     harness.online()
     harness.wait(900)
 
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
 
     ledger, _ = check_ledger(harness.log)
     assert ledger.workers == {"bo": 900}

@@ -9,10 +9,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.roles import Role
 from dispatcher.market import Market
-from gig.v1.courier_service_pb2 import RepriceRideRequest
-from gig.v1.job_service_pb2 import PlaceJobRequest, QuoteJobRequest
-from gig.v1.policy_pb2 import Policy
-from gig.v1.types_pb2 import JOB_KIND_DELIVERY, JOB_KIND_RIDE
+from gig.v1 import pb
 from services.audit.event_log import LogObserver
 from tests.dispatcher.market.repricing.test_replay import read_side, reprice, sum_posted
 from tests.support.kit import north, spec
@@ -20,14 +17,14 @@ from tests.support.market.changes import dropoff, quote
 from tests.support.phones import PhoneBench
 
 
-def build_policy(per_km: int = 200) -> Policy:
+def build_policy(per_km: int = 200) -> pb.Policy:
     """Return a policy under which 5 km cost $10 and pay $7.50."""
     chosen = policy.load("plain")
     chosen.ClearField("cancellations")
     chosen.travel.straight_line.circuity = 1.0
     chosen.payments.taximeter = True
     del chosen.fares[:], chosen.pays[:]
-    for kind in (JOB_KIND_RIDE, JOB_KIND_DELIVERY):
+    for kind in (pb.JOB_KIND_RIDE, pb.JOB_KIND_DELIVERY):
         chosen.fares.add(kind=kind, per_km=per_km)
         chosen.pays.add(kind=kind, per_km=150)
     return chosen
@@ -36,9 +33,9 @@ def build_policy(per_km: int = 200) -> Policy:
 def start(fare: int, per_km: int = 200, role: Role = Role.OPERATOR, **order: object) -> PhoneBench:
     bench = PhoneBench(build_policy(per_km))
     bench.online()
-    request = QuoteJobRequest(client_id="ann", spec=spec(dropoff=north(5000), **order), agreed_fare_minor_units=fare)
+    request = pb.QuoteJobRequest(client_id="ann", spec=spec(dropoff=north(5000), **order), agreed_fare_minor_units=fare)
     bench.do(Command(request, item_id="job", role=role, caller_id="olu"))
-    bench.do(Command(PlaceJobRequest(client_id="ann", quote_id="job"), caller_id="ann"))
+    bench.do(Command(pb.PlaceJobRequest(client_id="ann", quote_id="job"), caller_id="ann"))
     bench.round()
     bench.answer(bench.job().offer_id)
     bench.progress("PICKED_UP")
@@ -51,7 +48,7 @@ def finish(bench: PhoneBench) -> PhoneBench:
     return bench
 
 
-@pytest.mark.parametrize("kind", [JOB_KIND_RIDE, JOB_KIND_DELIVERY])
+@pytest.mark.parametrize("kind", [pb.JOB_KIND_RIDE, pb.JOB_KIND_DELIVERY])
 @pytest.mark.parametrize(("fare", "pay"), [(400, 300), (1000, 750), (3000, 2250)])
 def test_an_agreed_fare_is_charged_without_a_hold(kind: int, fare: int, pay: int) -> None:
     bench = finish(start(fare, kind=kind))
@@ -63,7 +60,7 @@ def test_neither_a_client_nor_a_taximeter_sets_an_agreed_fare() -> None:
     with pytest.raises(InvalidField, match="only be set by an operator"):
         start(400, role=Role.CLIENT)
     with pytest.raises(WrongState, match="agreed price"):
-        start(400).do(Command(RepriceRideRequest(courier_id="bo", job_id="job", meter_minor_units=900)))
+        start(400).do(Command(pb.RepriceRideRequest(courier_id="bo", job_id="job", meter_minor_units=900)))
 
 
 def test_a_client_cannot_change_the_route_that_a_price_was_agreed_for() -> None:
@@ -75,7 +72,7 @@ def test_a_client_cannot_change_the_route_that_a_price_was_agreed_for() -> None:
 def test_a_discount_carries_over_to_another_destination(metres: int, fare: int) -> None:
     bench = start(400)
     bench.drive(north(metres), 600)
-    bench.do(Command(RepriceRideRequest(courier_id="bo", job_id="job", ends_here=True), live=bench.phone()))
+    bench.do(Command(pb.RepriceRideRequest(courier_id="bo", job_id="job", ends_here=True), live=bench.phone()))
     assert bench.job().fare.total.minor_units == fare
 
 

@@ -13,8 +13,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import queries
 from dispatcher.market.queries.jobs import LatePickups
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.job_service_pb2 import CancelJobRequest, Pickup
+from gig.v1 import pb
 from tests.dispatcher.market.reviews.helpers import decision_of
 from tests.support.kit import HERE, intervention, north
 from tests.support.market.changes import DECLINE, accept, answer, dropoff, quote
@@ -34,19 +33,19 @@ def market(*, shares: bool = False, free_cancellations: int = 3, wage: int = 0) 
     del chosen.cancellations[:], chosen.pays[:]
     for fare in chosen.fares:
         chosen.pays.add(kind=fare.kind, base=COMPENSATION, per_km=100)
-    chosen.cancellations.add(fault=job_pb.FAULT_CLIENT, fee_minor_units=FEE, courier_share_basis_points=10_000)
-    chosen.cancellations.add(fault=job_pb.FAULT_PLATFORM, compensation_minor_units=COMPENSATION)
+    chosen.cancellations.add(fault=pb.FAULT_CLIENT, fee_minor_units=FEE, courier_share_basis_points=10_000)
+    chosen.cancellations.add(fault=pb.FAULT_PLATFORM, compensation_minor_units=COMPENSATION)
     bench = PhoneBench(with_sharing(chosen) if shares else chosen)
     bench.online()
     return bench
 
 
 def cancel(bench: PhoneBench, job_id: str = "job") -> None:
-    bench.do(Command(CancelJobRequest(client_id="ann", job_id=job_id)))
+    bench.do(Command(pb.CancelJobRequest(client_id="ann", job_id=job_id)))
 
 
-def postpone(bench: PhoneBench) -> job_pb.JobChange:
-    change = quote(bench, pickup=Pickup(after=timestamp(bench.now + 5 * 3600 * SECOND)))
+def postpone(bench: PhoneBench) -> pb.JobChange:
+    change = quote(bench, pickup=pb.Pickup(after=timestamp(bench.now + 5 * 3600 * SECOND)))
     accept(bench, change)
     answer(bench, change)
     return change
@@ -62,7 +61,7 @@ def test_one_short_drive_supports_the_compensation_of_one_job_only() -> None:
     for job_id in jobs:
         cancel(bench, job_id)
 
-    assert [bench.job(job_id).fault for job_id in jobs] == [job_pb.FAULT_PLATFORM] * 2
+    assert [bench.job(job_id).fault for job_id in jobs] == [pb.FAULT_PLATFORM] * 2
     assert (bench.balances(), bench.held()) == ((COMPENSATION, 0), COMPENSATION)
 
 
@@ -126,7 +125,7 @@ def test_only_a_change_that_was_made_gives_a_parked_courier_the_benefit_of_the_d
         answer(bench, change)
     bench.drive(HERE, 200)
 
-    later = Pickup(after=timestamp(bench.now + 5 * 3600 * SECOND))
+    later = pb.Pickup(after=timestamp(bench.now + 5 * 3600 * SECOND))
     for request in requests:
         change = quote(bench, to=dropoff(north(8000))) if request == "quote a detour" else quote(bench, pickup=later)
         if request == "declined postponement":
@@ -207,7 +206,7 @@ def test_a_riders_own_deadline_does_not_make_the_driver_late() -> None:
 
     cancel(bench)
 
-    assert (bench.job().fault, bench.balances()) == (job_pb.FAULT_CLIENT, (FEE, FEE))
+    assert (bench.job().fault, bench.balances()) == (pb.FAULT_CLIENT, (FEE, FEE))
 
 
 @pytest.mark.parametrize("kind", ["JOB_KIND_RIDE", "JOB_KIND_DELIVERY"], ids=["next ride", "tour"])
@@ -232,7 +231,7 @@ def test_a_courier_who_waits_because_a_booking_is_not_due_yet_keeps_the_fee() ->
     bench.do(intervention("assign_job", "job", assignment=to("bo", AGREED), **BY))
     bench.stay(320)
 
-    assert bench.job().state == job_pb.JOB_STATE_ASSIGNED
+    assert bench.job().state == pb.JOB_STATE_ASSIGNED
     assert not is_on_desk(bench)
     cancel(bench)
     assert bench.balances() == (FEE, FEE)

@@ -17,25 +17,19 @@ from dispatcher.market import Market, queries
 from dispatcher.measures import Measures
 from dispatcher.measures.catalogue.monetisation.take_rate import take_rate
 from dispatcher.measures.report import compute_reading
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
-from gig.v1.pay_service_pb2 import AddExpenseRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness
 
-TOLL = job_pb.EXPENSE_KIND_TOLL
-PARKING = job_pb.EXPENSE_KIND_PARKING
+TOLL = pb.EXPENSE_KIND_TOLL
+PARKING = pb.EXPENSE_KIND_PARKING
 EXPENSES = st.lists(st.tuples(st.integers(1, 4), st.integers(1, 6000)), max_size=12)
 
 
-def spend(
-    harness: MarketHarness, amount: int, kind: job_pb.ExpenseKind.ValueType = TOLL, courier_id: str = "bo"
-) -> None:
-    harness.do(Command(AddExpenseRequest(courier_id=courier_id, job_id="job", kind=kind, minor_units=amount)))
+def spend(harness: MarketHarness, amount: int, kind: pb.ExpenseKind.ValueType = TOLL, courier_id: str = "bo") -> None:
+    harness.do(Command(pb.AddExpenseRequest(courier_id=courier_id, job_id="job", kind=kind, minor_units=amount)))
 
 
-def aboard(chosen: policy_pb.Policy | None = None) -> MarketHarness:
+def aboard(chosen: pb.Policy | None = None) -> MarketHarness:
     harness = MarketHarness(chosen)
     harness.assign()
     harness.progress("ARRIVED")
@@ -51,7 +45,7 @@ def served(expenses: list[tuple[int, int]]) -> tuple[MarketHarness, int]:
             spend(harness, amount, kind)
     harness.wait(600)
     harness.progress("COMPLETED")
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     return harness, sum(expense.minor_units for expense in harness.job().expenses)
 
 
@@ -84,7 +78,7 @@ def test_expenses_stay_within_the_limits_of_the_policy_of_the_quote() -> None:
     harness = aboard(chosen)
     raised = policy.load("plain")
     raised.ClearField("notice_period")
-    harness.do(Command(SetPolicyRequest(policy=raised, operator_id="olu")))
+    harness.do(Command(pb.SetPolicyRequest(policy=raised, operator_id="olu")))
     with pytest.raises(WrongState, match="does not reimburse parking expenses"):
         spend(harness, 100, PARKING)
     spend(harness, 600)

@@ -9,10 +9,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import queries
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1.job_service_pb2 import CancelJobRequest, ChangeJobRequest, QuoteChangeRequest
-from gig.v1.pay_service_pb2 import AddExpenseRequest
+from gig.v1 import pb
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, decide
 from tests.support.kit import THERE, intervention
 from tests.support.market.scheduling import HOUR, MINUTE, confirm, reserved, scheduling, until_pickup
@@ -20,7 +17,7 @@ from tests.support.phones import PhoneBench
 
 # --- Reserved jobs
 
-BY_CLIENT = Command(CancelJobRequest(client_id="ann", job_id="job", reason=""))
+BY_CLIENT = Command(pb.CancelJobRequest(client_id="ann", job_id="job", reason=""))
 BY_OPERATOR = intervention("cancel_job", "job", operator_id="olga", reason="storm")
 GENEROUS = """
 [[cancellations]]
@@ -37,7 +34,7 @@ def reserved_until(left_s: int, more: str = "") -> PhoneBench:
     harness.online()
     reserved(harness, in_s=4 * HOUR)
     until_pickup(harness, max(left_s, 59 * MINUTE))
-    if harness.job().reservation.state == job_pb.RESERVATION_STATE_CONFIRMING:
+    if harness.job().reservation.state == pb.RESERVATION_STATE_CONFIRMING:
         confirm(harness)
     until_pickup(harness, left_s)
     return harness
@@ -74,7 +71,7 @@ def test_a_late_cancellation_compensates_the_courier_and_only_a_human_adds_the_p
 def test_a_change_that_ends_a_reservation_late_shows_and_costs_the_same_fee(left_s: int, fee: int) -> None:
     harness = reserved_until(left_s)
     change = quote_postponement(harness)
-    harness.do(Command(ChangeJobRequest(client_id="ann", job_id="job", change_id=change.change_id)))
+    harness.do(Command(pb.ChangeJobRequest(client_id="ann", job_id="job", change_id=change.change_id)))
     assert (change.cancellation_fee_minor_units, *harness.balances()) == (fee, fee, fee)
     assert harness.job().money.fare_minor_units == fee  # so an operator can refund it
     harness.check_replays()
@@ -85,12 +82,12 @@ def test_a_change_that_was_quoted_as_free_is_never_charged_a_fee() -> None:
     change = quote_postponement(harness)
     harness.wait(2 * MINUTE)
     with pytest.raises(WrongState, match="ask for a new price"):
-        harness.do(Command(ChangeJobRequest(client_id="ann", job_id="job", change_id=change.change_id)))
+        harness.do(Command(pb.ChangeJobRequest(client_id="ann", job_id="job", change_id=change.change_id)))
 
 
-def quote_postponement(harness: PhoneBench) -> job_pb.JobChange:
-    pickup = job_service_pb.Pickup(after=timestamp(harness.now + 24 * HOUR * SECOND))
-    harness.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", pickup=pickup)))
+def quote_postponement(harness: PhoneBench) -> pb.JobChange:
+    pickup = pb.Pickup(after=timestamp(harness.now + 24 * HOUR * SECOND))
+    harness.do(Command(pb.QuoteChangeRequest(client_id="ann", job_id="job", pickup=pickup)))
     return harness.job().change
 
 
@@ -110,7 +107,7 @@ def ended(step: str, *, drives: bool = True) -> PhoneBench:
 def toll(harness: PhoneBench, amount: int, courier_id: str = "bo") -> None:
     harness.do(
         Command(
-            AddExpenseRequest(courier_id=courier_id, job_id="job", kind=job_pb.EXPENSE_KIND_TOLL, minor_units=amount)
+            pb.AddExpenseRequest(courier_id=courier_id, job_id="job", kind=pb.EXPENSE_KIND_TOLL, minor_units=amount)
         )
     )
 

@@ -15,16 +15,14 @@ from dispatcher.core.times import timestamp
 from dispatcher.market import queries
 from geo.travel.models import scalar_great_circle_m
 from geo.travel.roads.model import Roads
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1 import pb
 from tests.sizes import costly
 from tests.support.kit import HERE, LatLng, north, stop
 from tests.support.market.operations import AGREED, assign
 from tests.support.phones import PhoneBench, with_sharing
 from tests.support.river import RiverCity
 
-DELIVERY = types_pb.JOB_KIND_DELIVERY
+DELIVERY = pb.JOB_KIND_DELIVERY
 # The metres south and east from one door to the next.
 HOPS = st.tuples(st.integers(0, 150), st.integers(-150, 150)) | st.tuples(st.integers(0, 1500), st.integers(-900, 900))
 
@@ -79,7 +77,7 @@ def test_an_honest_courier_with_short_gaps_and_doors_close_together_meets_no_rev
         harness.progress("FAILED", job_id, nobody_there=True)
         ride(harness, HERE)
     harness.progress("FAILED" if end == "FAILED" else "COMPLETED", job_id)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     harness.wait(15 * 86_400)
 
     assert [review.statement for review in harness.reviews()] == []
@@ -97,7 +95,7 @@ def test_jobs_that_share_a_drive_share_its_pay_and_the_rest_is_held(jobs: int, h
 
     harness.drive(far, 600)
     if how == "lost contact":
-        harness.do(Command(events_pb.ContactLost(courier_id="bo", last_heard_time=timestamp(harness.now))))
+        harness.do(Command(pb.ContactLost(courier_id="bo", last_heard_time=timestamp(harness.now))))
         harness.wait(3601)
         harness.do(Command(commands.EndLostJobs(courier_id="bo")))
     for job_id in list(queries.courier(harness.market, "bo").job_ids):
@@ -128,7 +126,7 @@ def test_the_floor_of_a_period_holds_the_miles_and_hours_that_no_position_shows(
     harness.wait(gap_s)
     for step in steps.split():
         harness.progress(step)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     harness.wait(15 * 86_400)
     paid, charged = harness.balances()
     assert paid - charged < 500 < harness.held()
@@ -158,7 +156,7 @@ def test_a_shift_owes_nothing_for_the_last_metres_of_the_shift_before() -> None:
         harness.progress("PICKED_UP", job_id)
         harness.drive(north(metres), metres / 8)
         harness.progress("FAILED", job_id)
-        harness.do(Command(GoOfflineRequest(courier_id="bo")))
+        harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
         harness.wait(40_000)
     assert harness.reviews() == []
 

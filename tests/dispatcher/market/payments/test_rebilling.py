@@ -23,11 +23,7 @@ from dispatcher.market.operations import corrections, late_reports
 from dispatcher.market.payments.rebilling import rebill
 from dispatcher.market.state.market import MarketState
 from dispatcher.pricing import prices
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest, RepriceRideRequest
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, SetPolicyRequest
-from gig.v1.pay_service_pb2 import AddExpenseRequest
+from gig.v1 import pb
 from tests.support.kit import intervention, north
 from tests.support.market.operations import BY
 from tests.support.phones import PhoneBench
@@ -61,10 +57,10 @@ class Taxi(PhoneBench):
         self.do(intervention(kind, "job", **BY, **fields))
 
     def meter(self, amount: int) -> None:
-        self.do(Command(RepriceRideRequest(courier_id="bo", job_id="job", meter_minor_units=amount)))
+        self.do(Command(pb.RepriceRideRequest(courier_id="bo", job_id="job", meter_minor_units=amount)))
 
     def toll(self) -> None:
-        self.do(Command(AddExpenseRequest(courier_id="bo", job_id="job", kind="EXPENSE_KIND_TOLL", minor_units=200)))
+        self.do(Command(pb.AddExpenseRequest(courier_id="bo", job_id="job", kind="EXPENSE_KIND_TOLL", minor_units=200)))
 
     def complete(self, cash: int, shown: int | None = None, **more: object) -> None:
         shown = cash if shown is None else shown
@@ -79,8 +75,8 @@ class Taxi(PhoneBench):
     def release(self) -> None:
         for review in self.reviews():
             ids = {"reviewer_id": "rae", "review_id": review.review_id}
-            self.do(Command(ClaimReviewRequest(**ids)))
-            self.do(Command(DecideReviewRequest(**ids, outcome="REVIEW_OUTCOME_OVERTURNED", reason="it is right")))
+            self.do(Command(pb.ClaimReviewRequest(**ids)))
+            self.do(Command(pb.DecideReviewRequest(**ids, outcome="REVIEW_OUTCOME_OVERTURNED", reason="it is right")))
 
     def books(self) -> dict[str, int]:
         """Return the totals of the ledger, after checking it. ``owed``: what the client still has to pay."""
@@ -92,13 +88,13 @@ class Taxi(PhoneBench):
                 postings = event_body(event).postings
                 for leg in (*postings.legs, *postings.transfers):
                     sums[leg.account] += leg.minor_units
-                    tip += leg.minor_units * (leg.holder_id == "bo" and leg.line == types_pb.PRICE_LINE_KIND_TIP)
+                    tip += leg.minor_units * (leg.holder_id == "bo" and leg.line == pb.PRICE_LINE_KIND_TIP)
         return {
-            "owed": -sums[types_pb.ACCOUNT_CLIENT],
-            "pay": sums[types_pb.ACCOUNT_COURIER] - tip,
+            "owed": -sums[pb.ACCOUNT_CLIENT],
+            "pay": sums[pb.ACCOUNT_COURIER] - tip,
             "tip": tip,
-            "cash": -sums[types_pb.ACCOUNT_COURIER_CASH],
-            "tax": sums[types_pb.ACCOUNT_TAX],
+            "cash": -sums[pb.ACCOUNT_COURIER_CASH],
+            "tax": sums[pb.ACCOUNT_TAX],
             "held": self.held(),
         }
 
@@ -227,7 +223,7 @@ def test_the_desk_enters_the_meter_unless_the_driver_has_entered_another_amount(
 def test_an_accepted_report_is_listed_if_its_cash_differs_or_the_ride_ended_elsewhere() -> None:
     taxi = Taxi(pays_cash=True).travel()
     taxi.desk("complete_job")
-    taxi.do(Command(RepriceRideRequest(courier_id="bo", job_id="job", ends_here=True)))
+    taxi.do(Command(pb.RepriceRideRequest(courier_id="bo", job_id="job", ends_here=True)))
     taxi.complete(550, shown=1000)
     taxi.desk("accept_report")
     (listed,) = queries.cash_differences(taxi.market)
@@ -250,7 +246,7 @@ def test_a_door_of_a_delivery_that_was_called_off_has_its_cash_once(desk_stop) -
             taxi.complete(2000, stop=DROPOFF_ID)
 
     assert taxi.books() == books(owed=1000, pay=700, cash=2000, tax=91)
-    assert taxi.job().outcome == job_pb.JOB_OUTCOME_DELIVERED
+    assert taxi.job().outcome == pb.JOB_OUTCOME_DELIVERED
 
 
 def test_an_operators_corrections_take_precedence_over_a_later_report() -> None:
@@ -301,7 +297,7 @@ def test_a_new_bill_supersedes_the_hold_of_the_old_one(is_released_before) -> No
     assert taxi.books() == books(owed=1100, pay=770, tax=100)
     taxi.release()
     assert taxi.books() == books(owed=1100, pay=770, tax=100)
-    assert taxi.job().money == job_pb.JobMoney(
+    assert taxi.job().money == pb.JobMoney(
         fare_minor_units=1100, pay_minor_units=770, tax_minor_units=100, platform_minor_units=230
     )
 
@@ -323,7 +319,7 @@ def test_a_correction_keeps_added_charges_the_tax_rate_and_the_pay_floor() -> No
     taxi.complete(1100, shown=1000)
     taxi.desk("add_charge", correction={"charge_minor_units": 330, "pay_minor_units": 50})
     new_policy = policy.apply_changes(queries.policy(taxi.market), "tax_basis_points = 2500\nfloors = []")
-    taxi.do(Command(SetPolicyRequest(policy=new_policy, operator_id="olu")))
+    taxi.do(Command(pb.SetPolicyRequest(policy=new_policy, operator_id="olu")))
 
     taxi.correct_fare(550)
     assert taxi.books() == books(owed=330, pay=800 + 50, tip=550, cash=1100, tax=50 + 30)
@@ -357,7 +353,7 @@ def test_a_floor_that_is_introduced_after_a_ride_does_not_raise_its_pay() -> Non
     taxi.progress("COMPLETED")
     taxi.do(
         Command(
-            SetPolicyRequest(policy=policy.apply_changes(queries.policy(taxi.market), JOB_FLOOR), operator_id="olu")
+            pb.SetPolicyRequest(policy=policy.apply_changes(queries.policy(taxi.market), JOB_FLOOR), operator_id="olu")
         )
     )
     taxi.correct_fare(990)
@@ -450,7 +446,7 @@ def test_late_pay_counts_towards_the_floors_of_its_shift_and_period(settled) -> 
     taxi.meter(1100)
     taxi.progress("COMPLETED", occurred_time=timestamp(taxi.now))
     taxi.desk("accept_report")
-    taxi.do(Command(GoOfflineRequest(courier_id="bo")))
+    taxi.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     taxi.wait(8 * 86_400)
     assert taxi.books() == books(owed=1100, pay=1500, tax=100)
 
@@ -458,7 +454,7 @@ def test_late_pay_counts_towards_the_floors_of_its_shift_and_period(settled) -> 
 # --- The ledger check
 
 
-def set_fare_alone(job: job_pb.Job, fare: int, code: int) -> None:
+def set_fare_alone(job: pb.Job, fare: int, code: int) -> None:
     pay = copy_message(job.pay)
     prices.set_final_fare(job, fare, code)
     job.pay.CopyFrom(pay)
@@ -470,7 +466,7 @@ def set_fare_alone(job: job_pb.Job, fare: int, code: int) -> None:
         ({"pays_cash": True}, report_meter_late, (late_reports, "find_meter", lambda _work: None), "recorded fare"),
         (PARCEL, deliver_after_call_off, (late_reports, "RETURN", None), "cash at the return"),
         ({"pays_cash": True}, correct_typo, (corrections, "set_final_fare", set_fare_alone), "pay for the final fare"),
-        ({"pays_cash": True}, correct_typo, (corrections, "rebill", lambda *_, **__: types_pb.Postings()), "posted"),
+        ({"pays_cash": True}, correct_typo, (corrections, "rebill", lambda *_, **__: pb.Postings()), "posted"),
     ],
 )
 def test_the_ledger_check_finds_a_wrong_correction(order, story, fault, violation, monkeypatch) -> None:

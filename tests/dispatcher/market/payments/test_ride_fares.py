@@ -14,11 +14,7 @@ from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import duration
 from dispatcher.market import queries
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import RepriceRideRequest
-from gig.v1.pay_service_pb2 import AddExpenseRequest
+from gig.v1 import pb
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, contest, decide, decision_of
 from tests.support.accounts import totals
 from tests.support.kit import HERE, LatLng, Phone, intervention, north, place_at, stop
@@ -26,7 +22,7 @@ from tests.support.market.operations import AGREED, BY, to
 from tests.support.phones import PhoneBench
 from tests.support.zones import collection, square
 
-RIDE = types_pb.JOB_KIND_RIDE
+RIDE = pb.JOB_KIND_RIDE
 
 
 def taxi(*, base: int = 400, per_km: int = 200, on_account: bool = True, wage: int = 0, **order: object) -> PhoneBench:
@@ -35,7 +31,7 @@ def taxi(*, base: int = 400, per_km: int = 200, on_account: bool = True, wage: i
     chosen.ClearField("surge")
     chosen.ClearField("cancellations")
     chosen.travel.straight_line.circuity = 1.0
-    chosen.payments.CopyFrom(policy_pb.PaymentPolicy(on_account=on_account, taximeter=True))
+    chosen.payments.CopyFrom(pb.PaymentPolicy(on_account=on_account, taximeter=True))
     chosen.employment.hourly_wage = wage
     del chosen.fares[:], chosen.pays[:]
     chosen.fares.add(kind=RIDE, base=base, per_km=per_km, waiting_free=duration(0), waiting_per_minute=base // 10)
@@ -48,13 +44,13 @@ def taxi(*, base: int = 400, per_km: int = 200, on_account: bool = True, wage: i
     return bench
 
 
-def reprice(bench: PhoneBench, at: LatLng | None = None, **fields: object) -> job_pb.Job:
+def reprice(bench: PhoneBench, at: LatLng | None = None, **fields: object) -> pb.Job:
     phone = Phone(PositionUpdate(*(at or bench.at), bench.now))
-    bench.do(Command(RepriceRideRequest(courier_id="bo", job_id="job", **fields), live=phone))
+    bench.do(Command(pb.RepriceRideRequest(courier_id="bo", job_id="job", **fields), live=phone))
     return bench.job()
 
 
-def fare_of(job: job_pb.Job) -> int:
+def fare_of(job: pb.Job) -> int:
     return job.fare.total.minor_units
 
 
@@ -88,7 +84,7 @@ def test_cash_pays_the_fare_and_the_rest_is_a_tip(
 
 def test_cash_pays_a_toll_before_it_is_a_tip() -> None:
     bench = taxi()
-    bench.do(Command(AddExpenseRequest(courier_id="bo", job_id="job", kind=job_pb.EXPENSE_KIND_TOLL, minor_units=250)))
+    bench.do(Command(pb.AddExpenseRequest(courier_id="bo", job_id="job", kind=pb.EXPENSE_KIND_TOLL, minor_units=250)))
     bench.drive(north(5000), 600)
     bench.progress("COMPLETED", cash_minor_units=2000)
 
@@ -225,7 +221,7 @@ def test_the_pay_for_a_free_ride_needs_positions(driven_m: int, is_held: bool) -
 
 def test_a_ride_cannot_end_where_the_phone_was_before_the_pickup() -> None:
     bench = taxi()
-    request = RepriceRideRequest(courier_id="bo", job_id="job", ends_here=True)
+    request = pb.RepriceRideRequest(courier_id="bo", job_id="job", ends_here=True)
     with pytest.raises(WrongState, match="no position"):
         bench.do(Command(request, live=Phone(PositionUpdate(*HERE, bench.now - 1))))
 

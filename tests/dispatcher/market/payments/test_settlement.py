@@ -17,12 +17,7 @@ from dispatcher.core.times import SECOND, duration, timestamp
 from dispatcher.market import Market
 from dispatcher.market.state.changes import ASKED
 from dispatcher.pricing.floors import PAY_PERIOD
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import AnswerChangeRequest, ChangeAnswer, GoOfflineRequest
-from gig.v1.job_service_pb2 import CancelJobRequest, ChangeJobRequest, Dropoff, QuoteChangeRequest
-from gig.v1.pay_service_pb2 import AddExpenseRequest
+from gig.v1 import pb
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, UPHELD, contest, decide, decision_of
 from tests.support.kit import HERE, THERE, LatLng, intervention, north, place_at, stop
 from tests.support.phones import PhoneBench, between
@@ -33,7 +28,7 @@ NEAR = (40.74, -73.98)
 SEA = (0.0, -30.0)
 # The pay for 200 m of the trip to FAR.
 STEP = 62
-DELIVERY = types_pb.JOB_KIND_DELIVERY
+DELIVERY = pb.JOB_KIND_DELIVERY
 
 
 def accepted(preset: str = "plain", at: LatLng = HERE, **more: object) -> PhoneBench:
@@ -48,13 +43,13 @@ def picked_up(preset: str = "plain", at: LatLng = HERE, toll: int = 0, **more: o
     harness.progress("PICKED_UP")
     if toll:
         harness.do(
-            Command(AddExpenseRequest(courier_id="bo", job_id="job", kind=job_pb.EXPENSE_KIND_TOLL, minor_units=toll))
+            Command(pb.AddExpenseRequest(courier_id="bo", job_id="job", kind=pb.EXPENSE_KIND_TOLL, minor_units=toll))
         )
     return harness
 
 
 def lose_contact(harness: PhoneBench) -> None:
-    harness.do(Command(events_pb.ContactLost(courier_id="bo", last_heard_time=timestamp(harness.now))))
+    harness.do(Command(pb.ContactLost(courier_id="bo", last_heard_time=timestamp(harness.now))))
     harness.wait(3 * 3600)
     harness.do(Command(commands.EndLostJobs(courier_id="bo")))
 
@@ -127,11 +122,11 @@ def test_a_short_dash_does_not_count_as_the_whole_trip() -> None:
 
 def test_a_drop_off_that_moves_to_a_waiting_courier_is_no_trip() -> None:
     harness = picked_up(at=THERE, dropoff=HERE)
-    harness.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", dropoff=Dropoff(place=place_at(THERE)))))
-    harness.do(Command(ChangeJobRequest(client_id="ann", job_id="job", change_id=harness.job().change.change_id)))
+    harness.do(Command(pb.QuoteChangeRequest(client_id="ann", job_id="job", dropoff=pb.Dropoff(place=place_at(THERE)))))
+    harness.do(Command(pb.ChangeJobRequest(client_id="ann", job_id="job", change_id=harness.job().change.change_id)))
     if harness.job().change.state == ASKED:
-        answer = ChangeAnswer(job_id="job", change_id=harness.job().change.change_id, answer="ANSWER_ACCEPT")
-        harness.do(Command(AnswerChangeRequest(courier_id="bo", answer=answer)))
+        answer = pb.ChangeAnswer(job_id="job", change_id=harness.job().change.change_id, answer="ANSWER_ACCEPT")
+        harness.do(Command(pb.AnswerChangeRequest(courier_id="bo", answer=answer)))
     assert harness.job().stops[-1].place == place_at(THERE)
     harness.stay(600)
     harness.progress("FAILED")
@@ -288,7 +283,7 @@ def test_an_arrival_costs_a_fee_only_if_it_is_true(at: LatLng | None, fee: int, 
     else:
         harness.stay(400)
     if client_cancels:
-        harness.do(Command(CancelJobRequest(client_id="ann", job_id="job")))
+        harness.do(Command(pb.CancelJobRequest(client_id="ann", job_id="job")))
     else:
         harness.progress("NO_SHOW")
     assert (harness.balances(), harness.held()) == ((fee, fee), 500 - fee)
@@ -302,7 +297,9 @@ def test_a_long_wait_before_a_cancellation_is_paid_to_a_courier_who_stays(is_no_
     harness.progress("ARRIVED")
     harness.drive(HERE if stays else NEAR, 120)
     harness.stay(1800)
-    harness.progress("NO_SHOW") if is_no_show else harness.do(Command(CancelJobRequest(client_id="ann", job_id="job")))
+    harness.progress("NO_SHOW") if is_no_show else harness.do(
+        Command(pb.CancelJobRequest(client_id="ann", job_id="job"))
+    )
     assert harness.balances() == ((30 * 35, 500) if stays else (0, 0))
     assert harness.balances()[0] + harness.held() == 30 * 35
 
@@ -311,14 +308,14 @@ def test_a_long_wait_before_a_cancellation_is_paid_to_a_courier_who_stays(is_no_
 def test_the_platform_compensates_a_late_courier_who_has_set_out(share: float, paid: int) -> None:
     harness = accepted(at=NEAR)
     harness.drive(between(NEAR, HERE, share), 900)
-    harness.do(Command(CancelJobRequest(client_id="ann", job_id="job")))
+    harness.do(Command(pb.CancelJobRequest(client_id="ann", job_id="job")))
     assert (harness.balances(), harness.held()) == ((paid, 0), 0)
 
 
 def test_the_compensation_of_a_late_courier_without_gps_is_held_for_review() -> None:
     harness = accepted(at=NEAR)
     harness.now += 900 * SECOND
-    harness.do(Command(CancelJobRequest(client_id="ann", job_id="job")))
+    harness.do(Command(pb.CancelJobRequest(client_id="ann", job_id="job")))
     assert (harness.balances(), harness.held()) == ((0, 0), 300)
 
 
@@ -344,7 +341,7 @@ def test_the_hourly_floor_outside_the_service_area_is_held(zones: str, away: Lat
     harness.stay(hours * 1800)
     harness.move(HERE)
     harness.stay(3600)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     assert (harness.balances()[0], harness.held()) == (pytest.approx((1 + hours) * 1650 - held, abs=1), held)
 
 
@@ -355,7 +352,7 @@ def test_a_monthly_floor_for_the_time_away_in_an_earlier_shift_is_held() -> None
     for place in FAR, HERE:
         harness.online(at=place)
         harness.stay(3600)
-        harness.do(Command(GoOfflineRequest(courier_id="bo")))
+        harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
         harness.restart()
     harness.wait(31 * 86_400)
     assert (harness.balances()[0], harness.held()) == (1650, 1650)
@@ -363,9 +360,9 @@ def test_a_monthly_floor_for_the_time_away_in_an_earlier_shift_is_held() -> None
 
 def test_the_hourly_floor_of_a_vehicle_without_capacity_is_held() -> None:
     harness = PhoneBench(policy.load("city"))
-    harness.online(capacity=types_pb.Load(weight_grams=1))
+    harness.online(capacity=pb.Load(weight_grams=1))
     harness.stay(3600)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     assert (harness.balances()[0], harness.held()) == (0, 1650)
     decide(harness, harness.reviews()[0].review_id, outcome=OVERTURNED)
     assert (harness.balances()[0], harness.held()) == (1650, 0)
@@ -377,7 +374,7 @@ def test_a_floor_does_not_pay_held_pay_again(preset: str) -> None:
     harness.stay(600)
     harness.progress("FAILED")
     pay = harness.job().pay.total.minor_units
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     harness.wait(15 * 86_400)
     assert (harness.balances()[0], harness.held()) == (0, pay)
 
@@ -416,13 +413,11 @@ def test_a_review_or_a_later_contest_releases_held_money(first: int) -> None:
     events = decide(harness, review.review_id, outcome=first)
     if first == UPHELD:
         assert harness.balances() == (0, 0)
-        assert harness.job().money == job_pb.JobMoney(refused_minor_units=pay + 500)
+        assert harness.job().money == pb.JobMoney(refused_minor_units=pay + 500)
         flag = decision_of(harness, review.decision_id)
         decide(harness, contest(harness, flag, upheld=events[-1].review_decided.review), "rob", OVERTURNED)
     assert harness.balances() == (pay + 500, 500)
-    assert harness.job().money == job_pb.JobMoney(
-        pay_minor_units=pay, platform_minor_units=-pay, expenses_minor_units=500
-    )
+    assert harness.job().money == pb.JobMoney(pay_minor_units=pay, platform_minor_units=-pay, expenses_minor_units=500)
 
 
 def test_pay_that_an_older_log_holds_without_postings_is_released() -> None:
@@ -454,7 +449,7 @@ def test_each_held_pay_has_its_own_review_in_which_the_courier_is_heard() -> Non
     harness.do(Command(commands.ContestDecision(decision=flag, person_id="bo", statement="flat tyre")))
     assert first.statement.endswith("“overturned” releases the money, and “upheld” refuses it.\n\nflat tyre")
     assert second.job_id == "second"
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     with pytest.raises(WrongState, match="a review of this account is open"):
         harness.do(Command(commands.ErasePerson(person_id="bo", pseudonym="erased-1")))
 
@@ -478,7 +473,7 @@ def test_the_trip_earns_its_surcharges_unless_a_stated_load_multiplies_the_pay(p
         tariff.zone_prices.add(amount=2000)
     harness = PhoneBench(chosen)
     harness.online()
-    harness.accept(dropoff=FAR, kind=DELIVERY, load=types_pb.Load(parcels=1, weight_grams=10_000))
+    harness.accept(dropoff=FAR, kind=DELIVERY, load=pb.Load(parcels=1, weight_grams=10_000))
     harness.progress("PICKED_UP")
     harness.drive(FAR if drives else HERE, 600)
     harness.progress("FAILED", goods_left=True, reason="in the depot")

@@ -10,12 +10,7 @@ from hypothesis import strategies as st
 
 from dispatcher.core.commands import Command
 from dispatcher.market import Market
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOnlineRequest
-from gig.v1.job_service_pb2 import PlaceJobRequest
-from gig.v1.pay_service_pb2 import AddTipRequest
+from gig.v1 import pb
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.worker.market_host import MarketHost
@@ -32,11 +27,9 @@ def nothing(_market: Market) -> None:
 
 async def serve_one(host: MarketHost) -> None:
     """Run a job from placing to its end."""
-    online = courier_pb.GoOnline(
-        profile=courier_pb.CourierProfile(vehicle_type=types_pb.VEHICLE_TYPE_CAR), position=place_at(HERE).position
-    )
-    await host.runtime.submit(Command(GoOnlineRequest(courier_id="bo", online=online)), nothing)
-    await host.runtime.submit(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="job"), nothing)
+    online = pb.GoOnline(profile=pb.CourierProfile(vehicle_type=pb.VEHICLE_TYPE_CAR), position=place_at(HERE).position)
+    await host.runtime.submit(Command(pb.GoOnlineRequest(courier_id="bo", online=online)), nothing)
+    await host.runtime.submit(Command(pb.PlaceJobRequest(client_id="ann", spec=spec()), item_id="job"), nothing)
     harness = MarketHarness()
     harness.market = host.market
     harness.now = host.clock.now()
@@ -47,8 +40,8 @@ async def serve_one(host: MarketHost) -> None:
         harness.progress(step)
 
 
-async def tip(pay: PayService, number: int) -> pay_pb.AddTipResponse:
-    request = pay_pb.AddTipRequest(request_id=str(number), client_id="ann", job_id="job", minor_units=AMOUNTS[number])
+async def tip(pay: PayService, number: int) -> pb.AddTipResponse:
+    request = pb.AddTipRequest(request_id=str(number), client_id="ann", job_id="job", minor_units=AMOUNTS[number])
     return await pay.add_tip(Call("PayService/AddTip", Caller("client", "ann"), request))
 
 
@@ -90,7 +83,7 @@ def test_every_repeated_tip_finds_its_first_event(calls: list[tuple[int, bool]])
     for number, restart in calls:
         request = call_by("ann", str(number), method="PayService/AddTip")
         command = Command(
-            AddTipRequest(client_id="ann", job_id="job", minor_units=AMOUNTS[number]), request_key=request
+            pb.AddTipRequest(client_id="ann", job_id="job", minor_units=AMOUNTS[number]), request_key=request
         )
         harness.do(command)
         if restart:

@@ -19,11 +19,7 @@ from dispatcher.measures.catalogue.monetisation.take_rate import take_rate
 from dispatcher.measures.measures import Measures
 from dispatcher.measures.records.window import Window
 from dispatcher.measures.report import compute_reading
-from gig.v1.courier_service_pb2 import GoOfflineRequest, SetBreakRequest
-from gig.v1.job_service_pb2 import CancelJobRequest, ChangeJobRequest, Dropoff, QuoteChangeRequest
-from gig.v1.months_pb2 import CorrectShiftRequest
-from gig.v1.pay_service_pb2 import AddTipRequest
-from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1 import pb
 from office.reports.evidence import Collector
 from office.reports.request import ReportKind, Request
 from services.worker.host.responses import Recipient, finish
@@ -31,8 +27,8 @@ from tests.support.kit import MarketHarness, intervention, north, place_at
 from tests.support.logs import violations
 from tests.support.market.operations import AGREED, BY, assign
 
-OFFLINE = Command(GoOfflineRequest(courier_id="bo"))
-PAUSE, RESUME = (Command(SetBreakRequest(courier_id="bo", on_break=on)) for on in (True, False))
+OFFLINE = Command(pb.GoOfflineRequest(courier_id="bo"))
+PAUSE, RESUME = (Command(pb.SetBreakRequest(courier_id="bo", on_break=on)) for on in (True, False))
 
 
 def employing(wage: int = 3600, preset: str = "plain") -> MarketHarness:
@@ -51,12 +47,12 @@ def test_the_client_pays_the_same_and_the_courier_gets_only_wages_and_tips(prese
         harness.progress("ARRIVED")
         harness.wait(900)
         if end == "CANCELLED":
-            harness.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
+            harness.do(Command(pb.CancelJobRequest(job_id="job", client_id="ann")))
         else:
             harness.progress("PICKED_UP")
             harness.progress(end)
         if end == "COMPLETED":
-            harness.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=50)))
+            harness.do(Command(pb.AddTipRequest(client_id="ann", job_id="job", minor_units=50)))
 
         harness.do(OFFLINE)
         harness.wait(15 * 86_400)
@@ -73,7 +69,7 @@ def test_the_client_pays_the_same_and_the_courier_gets_only_wages_and_tips(prese
 def test_after_a_handover_a_courier_by_the_job_earns_the_same_however_the_other_is_paid() -> None:
     def earned(hourly: str) -> dict[str, int]:
         harness = MarketHarness()
-        harness.do(Command(SetProfileRequest(person_id=hourly, hourly_wage=3600), caller_id="olu"))
+        harness.do(Command(pb.SetProfileRequest(person_id=hourly, hourly_wage=3600), caller_id="olu"))
         harness.assign()
         harness.progress("PICKED_UP")
         harness.online("cy")
@@ -144,7 +140,7 @@ def test_a_courier_who_is_paid_by_the_job_records_no_breaks() -> None:
 
 def test_the_notice_says_how_each_person_is_paid() -> None:
     harness = employing()
-    harness.do(Command(SetProfileRequest(person_id="cy", hourly_wage=0), caller_id="olu"))
+    harness.do(Command(pb.SetProfileRequest(person_id="cy", hourly_wage=0), caller_id="olu"))
     bo, cy = (" ".join(build_short_notice(queries.policy_for(harness.market, name))) for name in ("bo", "cy"))
     assert ["You earn $36.00 an hour" in text for text in (bo, cy)] == [True, False]
     assert ["each ride pays" in text for text in (bo, cy)] == [False, True]
@@ -152,7 +148,7 @@ def test_the_notice_says_how_each_person_is_paid() -> None:
 
 def test_a_courier_by_the_job_learns_of_a_pay_cut_in_a_market_of_wages() -> None:
     harness = employing()
-    harness.do(Command(SetProfileRequest(person_id="cy", hourly_wage=0), caller_id="olu"))
+    harness.do(Command(pb.SetProfileRequest(person_id="cy", hourly_wage=0), caller_id="olu"))
     present, coming = (copy_message(queries.policy(harness.market)) for _ in range(2))
     coming.pays[0].per_km -= 1
     for name, is_concerned in {"bo": False, "cy": True}.items():
@@ -165,7 +161,7 @@ def test_a_courier_by_the_job_learns_of_a_pay_cut_in_a_market_of_wages() -> None
 def test_the_full_notice_has_each_way_in_which_somebody_is_paid(usual, own) -> None:
     harness = employing(usual)
     collector = Collector(Request(kind=ReportKind.NOTICE))
-    harness.do(Command(SetProfileRequest(person_id="cy", hourly_wage=own), caller_id="olu"))
+    harness.do(Command(pb.SetProfileRequest(person_id="cy", hourly_wage=own), caller_id="olu"))
     for event in harness.log:
         collector.apply(event)
     evidence = collector.finish()
@@ -177,13 +173,15 @@ def test_the_full_notice_has_each_way_in_which_somebody_is_paid(usual, own) -> N
 def test_only_a_courier_by_the_job_sees_pay_in_jobs_changes_and_explanations(wage) -> None:
     harness = employing(wage)
     harness.assign()
-    harness.do(Command(QuoteChangeRequest(job_id="job", client_id="ann", dropoff=Dropoff(place=place_at(north(3000))))))
-    harness.do(Command(ChangeJobRequest(job_id="job", client_id="ann", change_id=harness.job().change.change_id)))
+    harness.do(
+        Command(pb.QuoteChangeRequest(job_id="job", client_id="ann", dropoff=pb.Dropoff(place=place_at(north(3000)))))
+    )
+    harness.do(Command(pb.ChangeJobRequest(job_id="job", client_id="ann", change_id=harness.job().change.change_id)))
     finish(asked := copy_message(harness.job()), Recipient("courier", "bo", harness.market))
     harness.progress("PICKED_UP")
     harness.progress("COMPLETED")
     harness.do(OFFLINE)
-    harness.do(Command(SetProfileRequest(person_id="bo", hourly_wage=3600 - wage), caller_id="olu"))
+    harness.do(Command(pb.SetProfileRequest(person_id="bo", hourly_wage=3600 - wage), caller_id="olu"))
     finish(ended := copy_message(harness.job()), Recipient("courier", "bo", harness.market))
     for pay in (asked.pay, asked.change.before.pay, asked.change.after.pay, ended.pay):
         assert (bool(pay.lines), bool(pay.total.minor_units), pay.total.currency_code) == (not wage, not wage, "USD")
@@ -199,11 +197,11 @@ def test_only_a_courier_by_the_job_sees_pay_in_jobs_changes_and_explanations(wag
 @pytest.mark.parametrize("wage", [0, 3600])
 def test_a_reservation_of_an_absent_courier_has_the_terms_of_their_next_shift(wage) -> None:
     harness = employing(3600 - wage)
-    harness.do(Command(SetProfileRequest(person_id="cy", hourly_wage=1500), caller_id="olu"))
+    harness.do(Command(pb.SetProfileRequest(person_id="cy", hourly_wage=1500), caller_id="olu"))
     harness.online("cy")
     harness.online()
     harness.do(OFFLINE)
-    harness.do(Command(SetProfileRequest(person_id="bo", hourly_wage=wage), caller_id="olu"))
+    harness.do(Command(pb.SetProfileRequest(person_id="bo", hourly_wage=wage), caller_id="olu"))
     harness.place(pickup_after=timestamp(harness.now + HOUR_US))
     assign(harness, mode=AGREED)
     assert any(event.reservation_offered.offer.pay.minor_units for event in harness.log) == (not wage)
@@ -218,7 +216,7 @@ def test_measures_follow_a_corrected_shift_in_its_own_week(days) -> None:
     shift = harness.do(OFFLINE)[-1].courier_offline.shift
     harness.wait(days * 86_400)
     times = {"start_time": shift.start_time, "end_time": {"seconds": shift.start_time.seconds + 3600}}
-    asked = CorrectShiftRequest(courier_id="bo", shift_id=shift.shift_id, **times, **BY)
+    asked = pb.CorrectShiftRequest(courier_id="bo", shift_id=shift.shift_id, **times, **BY)
     harness.do(Command(CorrectShift(operator_id="olu", asked=asked, shifts=(shift,), until_us=harness.now)))
     reading = compute_reading(harness.log)
     record = reading.records.couriers["bo"]
@@ -238,7 +236,7 @@ def test_a_corrected_night_shift_counts_on_each_side_of_the_end_of_a_week_or_win
     shift = harness.do(OFFLINE)[-1].courier_offline.shift
 
     start, end = (timestamp(midnight_us + hours * HOUR_US) for hours in (start_h, end_h))
-    asked = CorrectShiftRequest(courier_id="bo", shift_id=shift.shift_id, start_time=start, end_time=end, **BY)
+    asked = pb.CorrectShiftRequest(courier_id="bo", shift_id=shift.shift_id, start_time=start, end_time=end, **BY)
     harness.do(Command(CorrectShift(operator_id="olu", asked=asked, shifts=(shift,), until_us=harness.now)))
 
     windows = (Window(0, midnight_us), Window(midnight_us), Window())
@@ -252,7 +250,7 @@ def test_a_corrected_night_shift_counts_on_each_side_of_the_end_of_a_week_or_win
 @pytest.mark.parametrize(("couriers", "share"), [(9, None), (10, 0.9)])
 def test_a_measure_has_the_share_of_couriers_who_are_paid_by_the_hour(couriers, share) -> None:
     harness = employing()
-    harness.do(Command(SetProfileRequest(person_id="courier-0", hourly_wage=0), caller_id="olu"))
+    harness.do(Command(pb.SetProfileRequest(person_id="courier-0", hourly_wage=0), caller_id="olu"))
     for number in range(couriers):
         harness.online(f"courier-{number}")
     harness.wait(60)

@@ -9,12 +9,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotFound, WrongState
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import Market, queries
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.operations_service_pb2 import AdmitCourierRequest, SuspendAdmissionRequest
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
+from gig.v1 import pb
 from tests.support.kit import START, MarketHarness
 
 OLU = {"operator_id": "olu", "reason": "saw the originals"}
@@ -32,8 +27,8 @@ def strict() -> MarketHarness:
 
 def admit(harness: MarketHarness, days: int = 100, kind: str = "driving_licence") -> None:
     expires = timestamp(harness.now + days * DAY_S * SECOND)
-    document = courier_pb.CourierDocument(kind=kind, reference="D-1", expire_time=expires)
-    harness.do(Command(AdmitCourierRequest(courier_id="bo", documents=(document,), **OLU)))
+    document = pb.CourierDocument(kind=kind, reference="D-1", expire_time=expires)
+    harness.do(Command(pb.AdmitCourierRequest(courier_id="bo", documents=(document,), **OLU)))
 
 
 def test_a_courier_goes_online_only_after_an_admission(strict: MarketHarness) -> None:
@@ -63,7 +58,7 @@ def test_an_expired_document_ends_no_shift_but_prevents_the_next_one(strict: Mar
     strict.online()
     strict.wait(DAY_S + 1)
     assert strict.courier_state() == "FREE"
-    strict.do(Command(GoOfflineRequest(courier_id="bo")))
+    strict.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     with pytest.raises(WrongState, match="“driving licence” expired at"):
         strict.online()
 
@@ -82,23 +77,23 @@ def test_a_courier_gets_one_notice_14_days_before_a_document_expires(strict: Mar
 
 def test_an_operator_cannot_suspend_an_admission_alone(strict: MarketHarness) -> None:
     with pytest.raises(NotFound, match="call OpenReview"):
-        strict.do(Command(SuspendAdmissionRequest(courier_id="bo", **OLU)))
+        strict.do(Command(pb.SuspendAdmissionRequest(courier_id="bo", **OLU)))
 
     admit(strict)
-    strict.do(Command(SuspendAdmissionRequest(courier_id="bo", **OLU)))
+    strict.do(Command(pb.SuspendAdmissionRequest(courier_id="bo", **OLU)))
     strict.online()
     (review,) = queries.reviews(strict.market).values()
     assert (review.subject_id, review.statement) == ("bo", OLU["reason"])
 
-    strict.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review.review_id)))
+    strict.do(Command(pb.ClaimReviewRequest(reviewer_id="ria", review_id=review.review_id)))
     strict.do(
         Command(
-            DecideReviewRequest(
+            pb.DecideReviewRequest(
                 reviewer_id="ria",
                 review_id=review.review_id,
-                outcome=transparency_pb.REVIEW_OUTCOME_UPHELD,
+                outcome=pb.REVIEW_OUTCOME_UPHELD,
                 reason="the licence is false",
-                level=policy_pb.STANDING_LEVEL_RESTRICTED,
+                level=pb.STANDING_LEVEL_RESTRICTED,
             )
         )
     )

@@ -14,12 +14,7 @@ from dispatcher.log.event_texts import body_to_dict
 from dispatcher.log.privacy.erasure import redact
 from dispatcher.log.privacy.pseudonyms import Pseudonyms
 from dispatcher.market import Market, queries
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.operations_service_pb2 import Assignment, SetClientLimitsRequest
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest, SetBlockRequest
+from gig.v1 import pb
 from ratings.standing import Level
 from tests.support.kit import MarketHarness, intervention
 from tests.support.logs import violations
@@ -35,7 +30,7 @@ def erased(harness: MarketHarness, person: str, meanwhile=lambda: None) -> Marke
     rows = {event.sequence: event.SerializeToString() for event in harness.log}
     found = redact(list(rows.items()), who)
     rows.update(zip(found.sequences, found.bodies, strict=True))
-    after = MarketHarness.after([events_pb.Event.FromString(body) for body in rows.values()])
+    after = MarketHarness.after([pb.Event.FromString(body) for body in rows.values()])
     harness.market.rename_person(who, found.touched)
     assert harness.market.snapshot() == after.market.snapshot()
     after.do(Command(commands.CompleteErasure(erased_id=person, pseudonym=who.pseudonym, events=len(found.sequences))))
@@ -49,20 +44,18 @@ def names(harness: MarketHarness, person: str) -> bool:
 
 
 def judge(harness: MarketHarness, person: str, level: Level, reviewers: str = "ria rob") -> None:
-    harness.do(Command(OpenReviewRequest(operator_id="olu", subject_id=person, statement="a complaint")))
-    outcome = (
-        transparency_pb.REVIEW_OUTCOME_OVERTURNED if level is Level.GOOD else transparency_pb.REVIEW_OUTCOME_UPHELD
-    )
+    harness.do(Command(pb.OpenReviewRequest(operator_id="olu", subject_id=person, statement="a complaint")))
+    outcome = pb.REVIEW_OUTCOME_OVERTURNED if level is Level.GOOD else pb.REVIEW_OUTCOME_UPHELD
     for reviewer in reviewers.split():
         for review_id in list(queries.reviews(harness.market)):
-            harness.do(Command(ClaimReviewRequest(reviewer_id=reviewer, review_id=review_id)))
+            harness.do(Command(pb.ClaimReviewRequest(reviewer_id=reviewer, review_id=review_id)))
             decision = {"outcome": outcome, "level": level.value, "reason": "heard both sides"}
-            harness.do(Command(DecideReviewRequest(reviewer_id=reviewer, review_id=review_id, **decision)))
+            harness.do(Command(pb.DecideReviewRequest(reviewer_id=reviewer, review_id=review_id, **decision)))
 
 
-def block(harness: MarketHarness, *, blocked: bool = True) -> list[events_pb.Event]:
+def block(harness: MarketHarness, *, blocked: bool = True) -> list[pb.Event]:
     return harness.do(
-        Command(SetBlockRequest(client_id="ann", courier_id="eve", blocked=blocked, operator_id="olu", reason="x"))
+        Command(pb.SetBlockRequest(client_id="ann", courier_id="eve", blocked=blocked, operator_id="olu", reason="x"))
     )
 
 
@@ -103,7 +96,7 @@ def test_a_block_outlives_the_erasure_of_either_side_until_an_operator_lifts_it(
     block(harness)
     for person in people.split():
         harness.online("eve")
-        harness.do(Command(GoOfflineRequest(courier_id="eve")))
+        harness.do(Command(pb.GoOfflineRequest(courier_id="eve")))
         harness = erased(harness, person)
     assert block(harness) == []
 
@@ -114,7 +107,7 @@ def test_a_block_outlives_the_erasure_of_either_side_until_an_operator_lifts_it(
     harness.round()
     assert harness.state() == "QUEUED"
 
-    assignment = Assignment(courier_id="eve", mode=transparency_pb.ASSIGNMENT_MODE_OFFER)
+    assignment = pb.Assignment(courier_id="eve", mode=pb.ASSIGNMENT_MODE_OFFER)
     with pytest.raises(WrongState, match="block"):
         harness.do(intervention("assign_job", "job", operator_id="olu", reason="x", assignment=assignment))
     assert len(queries.blocked_with(harness.market, "ann")) == len(queries.blocked_with(harness.market, "eve")) == 1
@@ -132,9 +125,11 @@ def test_a_block_that_is_set_during_the_erasure_outlives_it() -> None:
 
 
 def limit(harness: MarketHarness, *, reset: bool = False, **limits: int) -> None:
-    own = policy_pb.ClientLimits(**limits)
+    own = pb.ClientLimits(**limits)
     harness.do(
-        Command(SetClientLimitsRequest(client_id="ann", limits=own, operator_id="olu", reason="x", reset_limits=reset))
+        Command(
+            pb.SetClientLimitsRequest(client_id="ann", limits=own, operator_id="olu", reason="x", reset_limits=reset)
+        )
     )
 
 

@@ -9,18 +9,14 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.explain.decisions import explain
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market, queries
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import PlaceJobRequest, QuoteChangeRequest, QuoteJobRequest
-from gig.v1.operations_service_pb2 import SetClientTariffRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness, north, place_at, spec
 
-FLAT = policy_pb.Tariff(kind=types_pb.JOB_KIND_RIDE, base=450, waiting_per_minute=10)
+FLAT = pb.Tariff(kind=pb.JOB_KIND_RIDE, base=450, waiting_per_minute=10)
 
 
-def set_tariff(harness: MarketHarness, *fares: policy_pb.Tariff, clear: bool = True) -> None:
-    request = SetClientTariffRequest(
+def set_tariff(harness: MarketHarness, *fares: pb.Tariff, clear: bool = True) -> None:
+    request = pb.SetClientTariffRequest(
         operator_id="olu", reason="contract", client_id="ann", fares=fares, clear_fares=clear
     )
     harness.do(Command(request))
@@ -36,17 +32,17 @@ def test_it_sets_only_the_fare_of_this_client_and_kind_and_the_decision_says_so(
     assert sentence.endswith("Your custom rates apply (version 1).")
     assert (own.fare.total.minor_units, own.pay) == (450, other.pay)
     assert other.fare.total.minor_units > 450
-    parcels = [harness.place(name, name, kind=types_pb.JOB_KIND_DELIVERY) for name in ("ann", "cy")]
+    parcels = [harness.place(name, name, kind=pb.JOB_KIND_DELIVERY) for name in ("ann", "cy")]
     assert (parcels[0].fare, parcels[0].tariff_version) == (parcels[1].fare, 0)
 
 
 def test_a_quoted_job_keeps_its_tariff_for_waiting_after_a_reset_and_a_restart() -> None:
     harness = MarketHarness()
     set_tariff(harness, FLAT)
-    harness.do(Command(QuoteJobRequest(client_id="ann", spec=spec()), item_id="job"))
+    harness.do(Command(pb.QuoteJobRequest(client_id="ann", spec=spec()), item_id="job"))
     set_tariff(harness)
     harness.market = Market.restore(harness.market.snapshot())
-    harness.do(Command(PlaceJobRequest(quote_id="job", client_id="ann")))
+    harness.do(Command(pb.PlaceJobRequest(quote_id="job", client_id="ann")))
     harness.online()
     harness.round()
     harness.answer(harness.job().offer_id)
@@ -64,8 +60,8 @@ def test_a_change_is_priced_by_the_tariff_of_its_job() -> None:
     set_tariff(harness, FLAT)
     harness.place()
     set_tariff(harness)
-    farther = job_service_pb.Dropoff(place=place_at(north(9000)))
-    harness.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", dropoff=farther)))
+    farther = pb.Dropoff(place=place_at(north(9000)))
+    harness.do(Command(pb.QuoteChangeRequest(client_id="ann", job_id="job", dropoff=farther)))
     change = harness.job().change
     assert (change.after.fare.total.minor_units, change.tariff_version) == (450, 1)
     assert change.after.pay.total.minor_units > change.before.pay.total.minor_units

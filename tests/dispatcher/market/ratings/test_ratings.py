@@ -14,29 +14,25 @@ from dispatcher.core.events import event_body
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.languages.reasons import format_record_reason
 from dispatcher.market import Market, queries
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1 import pb
 from ratings.book import Rated
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, contest, decide, decision_of, rated
 from tests.support.kit import MarketHarness
 from tests.support.slow_book import SlowBook
 
-CLIENT = job_pb.ACTOR_CLIENT
-COURIER = job_pb.ACTOR_COURIER
+CLIENT = pb.ACTOR_CLIENT
+COURIER = pb.ACTOR_COURIER
 
 
 def rate(
     harness: MarketHarness,
     stars: int,
-    by: job_pb.Actor.ValueType = CLIENT,
+    by: pb.Actor.ValueType = CLIENT,
     job_id: str = "job",
     tags: tuple[str, ...] = (),
-) -> rating_pb.Rating:
+) -> pb.Rating:
     rater = "ann" if by == CLIENT else "bo"
-    given = rating_pb.RateJobRequest(job_id=job_id, rater=by, rater_id=rater, stars=stars, tags=tags)
+    given = pb.RateJobRequest(job_id=job_id, rater=by, rater_id=rater, stars=stars, tags=tags)
     return event_body(harness.do(Command(given))[0]).rating
 
 
@@ -70,7 +66,7 @@ def test_each_side_rates_once_within_the_window_and_only_their_own_completed_job
     for side in (CLIENT, COURIER):
         with pytest.raises(WrongState, match="already rated this job"):
             rate(harness, 1, side)
-    stranger = rating_pb.RateJobRequest(job_id="job", rater=CLIENT, rater_id="eve", stars=1)
+    stranger = pb.RateJobRequest(job_id="job", rater=CLIENT, rater_id="eve", stars=1)
     with pytest.raises(NotYours):
         harness.do(Command(stranger))
     harness.place("open")
@@ -90,16 +86,16 @@ def test_every_preset_gives_real_people_at_least_a_day_to_rate() -> None:
 
 def test_a_job_that_is_only_in_the_tables_can_be_rated_once() -> None:
     harness = served()
-    job = job_pb.Job.FromString(harness.job().SerializeToString())
+    job = pb.Job.FromString(harness.job().SerializeToString())
     harness.wait(5000)
     harness.place("another")
     assert "job" not in queries.jobs(harness.market)
-    given = rating_pb.RateJobRequest(job_id="job", rater=CLIENT, rater_id="ann", stars=4)
+    given = pb.RateJobRequest(job_id="job", rater=CLIENT, rater_id="ann", stars=4)
     harness.do(Command(given, past=commands.PastJob(job=job)))
     with pytest.raises(WrongState, match="already"):
         harness.do(Command(given, past=commands.PastJob(job=job)))
 
-    reply = rating_pb.RateJobRequest(job_id="job", rater=COURIER, rater_id="bo", stars=4)
+    reply = pb.RateJobRequest(job_id="job", rater=COURIER, rater_id="bo", stars=4)
     for was_hidden, side, error in ((False, COURIER, "already"), (True, CLIENT, "too late")):
         with pytest.raises(WrongState, match=error):
             harness.do(Command(reply, past=commands.PastJob(job=job, rated=((side, was_hidden),))))
@@ -110,9 +106,9 @@ def test_a_job_that_is_only_in_the_tables_can_be_rated_once() -> None:
 @pytest.mark.parametrize(
     ("tag", "cause"),
     [
-        ("late_kitchen", policy_pb.EXCLUSION_CAUSE_LATE_PREPARATION),
-        ("app", policy_pb.EXCLUSION_CAUSE_APP_FAULT),
-        ("traffic", policy_pb.EXCLUSION_CAUSE_OTHER),
+        ("late_kitchen", pb.EXCLUSION_CAUSE_LATE_PREPARATION),
+        ("app", pb.EXCLUSION_CAUSE_APP_FAULT),
+        ("traffic", pb.EXCLUSION_CAUSE_OTHER),
     ],
 )
 def test_a_tag_that_names_a_cause_outside_the_workers_control_excludes_the_rating(tag, cause) -> None:
@@ -128,7 +124,7 @@ def test_a_tag_that_names_a_cause_outside_the_workers_control_excludes_the_ratin
 def test_a_late_kitchen_excludes_the_rating_without_a_tag() -> None:
     harness = MarketHarness()
     harness.online()
-    harness.place(kind=types_pb.JOB_KIND_DELIVERY)
+    harness.place(kind=pb.JOB_KIND_DELIVERY)
     harness.round()
     harness.answer(harness.job().offer_id)
     harness.progress("ARRIVED")
@@ -136,7 +132,7 @@ def test_a_late_kitchen_excludes_the_rating_without_a_tag() -> None:
     harness.progress("PICKED_UP")
     harness.progress("COMPLETED")
     rating = rate(harness, 2)
-    assert rating.cause == policy_pb.EXCLUSION_CAUSE_LATE_PREPARATION
+    assert rating.cause == pb.EXCLUSION_CAUSE_LATE_PREPARATION
     assert "11 min 40 s" in format_record_reason(rating)
 
 
@@ -154,7 +150,7 @@ def test_a_long_wait_for_a_courier_excludes_the_rating() -> None:
     harness.place()
     harness.wait(1000)
     complete_by_new_courier(harness)
-    assert rate(harness, 2).cause == policy_pb.EXCLUSION_CAUSE_LATE_ASSIGNMENT
+    assert rate(harness, 2).cause == pb.EXCLUSION_CAUSE_LATE_ASSIGNMENT
 
 
 def test_an_outage_before_a_scheduled_job_does_not_exclude_the_rating() -> None:
@@ -176,10 +172,10 @@ def test_an_outage_during_the_job_excludes_the_rating() -> None:
     harness.wait(60)
     harness.progress("COMPLETED")
     rating = rate(harness, 1)
-    assert rating.cause == policy_pb.EXCLUSION_CAUSE_APP_FAULT
+    assert rating.cause == pb.EXCLUSION_CAUSE_APP_FAULT
     assert "down for 1 min 30 s" in format_record_reason(rating)
     harness.serve("after")
-    assert rate(harness, 1, job_id="after").cause == policy_pb.EXCLUSION_CAUSE_UNSPECIFIED
+    assert rate(harness, 1, job_id="after").cause == pb.EXCLUSION_CAUSE_UNSPECIFIED
     assert Market.restore(harness.market.snapshot()).snapshot() == harness.market.snapshot()
 
 
@@ -211,7 +207,7 @@ def test_a_rating_takes_effect_once_both_have_rated_or_the_window_has_closed_and
         harness.market = Market.restore(harness.market.snapshot())
         if step == "window":
             chosen.ratings.window.seconds = value
-            harness.do(Command(SetPolicyRequest(policy=chosen, operator_id="olu")))
+            harness.do(Command(pb.SetPolicyRequest(policy=chosen, operator_id="olu")))
         elif step == "wait":
             age_s += value
             harness.now += value * SECOND
@@ -250,16 +246,14 @@ def test_scores_follow_from_the_ratings_on_the_log() -> None:
     for number in range(15):
         client = ("ann", "ben", "cleo")[number % 3]
         harness.serve(f"job-{number}", "bo", client_id=client)
-        given = rating_pb.RateJobRequest(
-            job_id=f"job-{number}", rater=CLIENT, rater_id=client, stars=1 + number * 2 % 5
-        )
+        given = pb.RateJobRequest(job_id=f"job-{number}", rater=CLIENT, rater_id=client, stars=1 + number * 2 % 5)
         given.tags.extend(["price"] if number % 5 == 4 else [])
         harness.do(Command(given))
     assert len(harness.wait(7 * 86_400)) == 15
     slow = SlowBook(queries.score_rules(harness.market))
     for event in harness.log:
         rating = event.job_rated.rating
-        if event.HasField("job_rated") and rating.cause == policy_pb.EXCLUSION_CAUSE_UNSPECIFIED:
+        if event.HasField("job_rated") and rating.cause == pb.EXCLUSION_CAUSE_UNSPECIFIED:
             slow.add(rating.rated_id, rating.rater_id, rating.stars, event.time.ToMicroseconds() / SECOND)
             assert rating.score_after == pytest.approx(slow.score("bo", harness.now / SECOND))
     assert len(slow.all) < 15

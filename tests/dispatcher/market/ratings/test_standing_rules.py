@@ -9,10 +9,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import PolicyError
 from dispatcher.market import Market, queries
 from dispatcher.market.ratings.standing import describe_standing_rule
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1 import pb
 from ratings.standing import Level, StandingCause, StandingRule
 from tests.dispatcher.market.reviews.helpers import ENDED, RESTRICTED, WATCH, decide, level, rated, strict, under_review
 from tests.support.kit import MarketHarness
@@ -65,10 +62,10 @@ def test_a_pending_finding_without_a_margin_is_checked_again_at_the_next_start(f
     harness.online()
     rated(harness, stars, 1)
     harness.serve("last")
-    harness.rate_openly(rating_pb.RateJobRequest(job_id="last", rater=1, rater_id="ann", stars=stars))
+    harness.rate_openly(pb.RateJobRequest(job_id="last", rater=1, rater_id="ann", stars=stars))
     saved = harness.market.snapshot()
     del saved.found[:]
-    saved.found.add(person_id="bo", before=Level.GOOD, after=found_level, cause=policy_pb.STANDING_CAUSE_SCORE_BELOW)
+    saved.found.add(person_id="bo", before=Level.GOOD, after=found_level, cause=pb.STANDING_CAUSE_SCORE_BELOW)
 
     harness.market = Market.restore(saved)
     harness.take(harness.market.decide_resumption(harness.now, secret=b""))
@@ -89,7 +86,7 @@ def test_no_rule_can_restrict_or_end_an_account() -> None:
 
 def test_the_log_check_finds_an_account_that_was_ended_without_a_human() -> None:
     harness, _ = under_review()
-    forged = events_pb.Event(sequence=harness.market.sequence + 1, time=harness.log[-1].time)
+    forged = pb.Event(sequence=harness.market.sequence + 1, time=harness.log[-1].time)
     forged.standing_changed.change.person_id = "bo"
     forged.standing_changed.change.after = ENDED
     forged.standing_changed.change.rule = "strict"
@@ -99,14 +96,14 @@ def test_the_log_check_finds_an_account_that_was_ended_without_a_human() -> None
 
 def test_declined_offers_count_only_if_the_policy_says_so() -> None:
     with pytest.raises(PolicyError, match="declines_may_count"):
-        strict(cause=policy_pb.STANDING_CAUSE_DECLINED_SHARE_ABOVE, threshold=0.1)
+        strict(cause=pb.STANDING_CAUSE_DECLINED_SHARE_ABOVE, threshold=0.1)
     harness = MarketHarness()
     harness.online()
     for number in range(40):
         harness.place(f"job-{number}")
         harness.round()
         harness.answer(harness.job(f"job-{number}").offer_id, accept=False)
-        harness.do(Command(CancelJobRequest(job_id=f"job-{number}", client_id="ann")))
+        harness.do(Command(pb.CancelJobRequest(job_id=f"job-{number}", client_id="ann")))
     harness.wait(0)
     assert level(harness) is Level.GOOD
     assert queries.account(harness.market, "bo").conduct.declined == 0
@@ -131,14 +128,14 @@ def test_a_rule_does_not_undo_the_decision_of_a_human_to_watch_an_account() -> N
 
 
 def test_given_up_jobs_count_as_a_share_of_accepted_jobs() -> None:
-    harness = MarketHarness(strict(cause=policy_pb.STANDING_CAUSE_RELEASED_SHARE_ABOVE, threshold=0.5, level=WATCH))
+    harness = MarketHarness(strict(cause=pb.STANDING_CAUSE_RELEASED_SHARE_ABOVE, threshold=0.5, level=WATCH))
     harness.online()
     for number in range(3):
         harness.place(f"job-{number}")
         harness.round()
         harness.answer(harness.job(f"job-{number}").offer_id)
         harness.progress("FAILED", f"job-{number}")
-        harness.do(Command(CancelJobRequest(job_id=f"job-{number}", client_id="ann")))
+        harness.do(Command(pb.CancelJobRequest(job_id=f"job-{number}", client_id="ann")))
         harness.wait(0)
     assert level(harness) is Level.WATCH
     assert "abandoned before pickup" in describe_standing_rule(queries.account(harness.market, "bo").change)
@@ -158,4 +155,4 @@ def test_two_safety_reports_within_weeks_open_a_review_and_one_does_not() -> Non
 
 def test_levels_of_rules_and_contract_have_the_same_numbers() -> None:
     for kept in Level:
-        assert policy_pb.StandingLevel.Value(f"STANDING_LEVEL_{kept.name}") == kept
+        assert pb.StandingLevel.Value(f"STANDING_LEVEL_{kept.name}") == kept

@@ -16,20 +16,14 @@ from dispatcher.core.times import SECOND
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.repricing.policies import changes_prices, list_unevaluated
 from dispatcher.market.repricing.replay import Repricing
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest, RepriceRideRequest
-from gig.v1.events_pb2 import Event
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.months_pb2 import CorrectShiftRequest
-from gig.v1.policy_pb2 import PayFloor, Policy
+from gig.v1 import pb
 from tests.sizes import costly
 from tests.support.floors import shift_floor
 from tests.support.kit import MarketHarness, intervention, north, stop
 from tests.support.market.operations import AGREED, BY, to
 
 FLOORS = [
-    PayFloor(counts=f"COUNTED_WORK_{counts}", settled=f"SETTLED_BY_{settled}", rates=[rates])
+    pb.PayFloor(counts=f"COUNTED_WORK_{counts}", settled=f"SETTLED_BY_{settled}", rates=[rates])
     for counts, settled, rates in (
         ("TRIP", "JOB", {"per_hour": 4000, "per_km_thousandths": 60_000}),
         ("ONLINE", "SHIFT", {"per_hour": 3000}),
@@ -39,7 +33,7 @@ FLOORS = [
 
 
 @st.composite
-def policies(draw: st.DrawFn) -> Policy:
+def policies(draw: st.DrawFn) -> pb.Policy:
     chosen = policy.load("plain")
     chosen.matching.sharing.MergeFrom(policy.load("delivery").matching.sharing)
     chosen.surge.prior_couriers = 0.1
@@ -57,7 +51,7 @@ def policies(draw: st.DrawFn) -> Policy:
         tariff.waiting_free.seconds = draw(st.sampled_from([60, 240]))
     if draw(st.booleans()):
         night = {"name": "night", "from_hour": "20:00", "until_hour": "06:00", "base": 900, "waiting_per_minute": 80}
-        chosen.pays.insert(0, type(chosen.pays[0])(kind=types_pb.JOB_KIND_RIDE, **night))
+        chosen.pays.insert(0, type(chosen.pays[0])(kind=pb.JOB_KIND_RIDE, **night))
     return chosen
 
 
@@ -71,7 +65,7 @@ def wait(harness: MarketHarness, seconds: int) -> None:
 
 def work_tour(harness: MarketHarness, draw: random.Random, courier_id: str, *, cancels: bool) -> None:
     job_ids = [f"job-{draw.random()}" for _ in range(draw.choice([1, 1, 3]))]
-    kind = types_pb.JOB_KIND_RIDE if len(job_ids) == 1 else types_pb.JOB_KIND_DELIVERY
+    kind = pb.JOB_KIND_RIDE if len(job_ids) == 1 else pb.JOB_KIND_DELIVERY
     for job_id in job_ids:
         stops = [stop(north(400))] * draw.randint(0, 1)
         harness.place(job_id, job_id, kind=kind, dropoff=north(draw.randint(500, 6000)), stops=stops)
@@ -86,7 +80,7 @@ def work_tour(harness: MarketHarness, draw: random.Random, courier_id: str, *, c
     wait(harness, draw.randint(0, 600))
     if draw.random() < 0.2 and cancels:
         job_id = job_ids.pop()
-        harness.do(Command(CancelJobRequest(job_id=job_id, client_id=job_id)))
+        harness.do(Command(pb.CancelJobRequest(job_id=job_id, client_id=job_id)))
     for job_id in job_ids:
         harness.progress("PICKED_UP", job_id, courier_id)
 
@@ -98,7 +92,7 @@ def work_tour(harness: MarketHarness, draw: random.Random, courier_id: str, *, c
             harness.progress("COMPLETED", job_id, courier_id, job_stop.stop_id)
 
 
-def work_month(chosen: Policy, seed: int, *, cancels: bool = True) -> list[Event]:
+def work_month(chosen: pb.Policy, seed: int, *, cancels: bool = True) -> list[pb.Event]:
     """Return the log of a month whose work depends only on the seed."""
     harness = MarketHarness(chosen)
     draw = random.Random(seed)
@@ -106,7 +100,7 @@ def work_month(chosen: Policy, seed: int, *, cancels: bool = True) -> list[Event
         harness.online(courier_id)
         for _ in range(2):
             work_tour(harness, draw, courier_id, cancels=cancels)
-        harness.do(Command(GoOfflineRequest(courier_id=courier_id)))
+        harness.do(Command(pb.GoOfflineRequest(courier_id=courier_id)))
         wait(harness, draw.randint(3600, 8 * 86_400))
 
     wait(harness, 14 * 86_400)
@@ -114,24 +108,24 @@ def work_month(chosen: Policy, seed: int, *, cancels: bool = True) -> list[Event
     return harness.log
 
 
-def sum_posted(log: list[Event]) -> Counter[str]:
+def sum_posted(log: list[pb.Event]) -> Counter[str]:
     """Return each courier's pay, and the balances of the clients and the platform."""
     sums = Counter[str]()
     for event in log:
         body = getattr(event, event.WhichOneof("body"))
         for leg in body.postings.legs if hasattr(body, "postings") else ():
-            is_courier = leg.account == types_pb.ACCOUNT_COURIER
-            sums[leg.holder_id if is_courier else types_pb.Account.Name(leg.account)] += leg.minor_units
+            is_courier = leg.account == pb.ACCOUNT_COURIER
+            sums[leg.holder_id if is_courier else pb.Account.Name(leg.account)] += leg.minor_units
     del sums["ACCOUNT_TAX"]
     return sums
 
 
-def read_side(preview: oversight_pb.PolicyPreview, side: str) -> Counter[str]:
+def read_side(preview: pb.PolicyPreview, side: str) -> Counter[str]:
     pay = {row.courier_id: getattr(row.pay, side) for row in preview.couriers}
     return Counter(pay, ACCOUNT_CLIENT=-getattr(preview.fares, side), ACCOUNT_PLATFORM=getattr(preview.margin, side))
 
 
-def reprice(log: list[Event], proposed: Policy, start_us: int = 0) -> oversight_pb.PolicyPreview:
+def reprice(log: list[pb.Event], proposed: pb.Policy, start_us: int = 0) -> pb.PolicyPreview:
     *_, current = (event.policy_set.policy for event in log if event.HasField("policy_set"))
     repricing = Repricing(Market.new(), current, proposed, start_us)
     for event in log:
@@ -142,7 +136,7 @@ def reprice(log: list[Event], proposed: Policy, start_us: int = 0) -> oversight_
 @costly()
 @given(policies(), st.integers(0, 1000), st.floats(0, 0.99))
 def test_the_policy_in_force_reproduces_the_posted_amounts_from_any_start(
-    chosen: Policy, seed: int, skipped: float
+    chosen: pb.Policy, seed: int, skipped: float
 ) -> None:
     log = work_month(chosen, seed)
     start_s = log[int(skipped * len(log))].time.seconds
@@ -158,10 +152,10 @@ def test_the_policy_in_force_reproduces_the_posted_amounts_from_any_start(
 @costly()
 @given(policies(), policies(), policies(), st.integers(0, 1000))
 def test_each_side_is_what_a_market_with_that_policy_posts_whatever_was_actually_paid(
-    earlier: Policy, current: Policy, proposed: Policy, seed: int
+    earlier: pb.Policy, current: pb.Policy, proposed: pb.Policy, seed: int
 ) -> None:
     harness = MarketHarness.after(work_month(earlier, seed, cancels=False))
-    harness.do(Command(oversight_pb.SetPolicyRequest(policy=current, operator_id="olu")))
+    harness.do(Command(pb.SetPolicyRequest(policy=current, operator_id="olu")))
 
     unchanged = [event.SerializeToString() for event in harness.log]
 
@@ -172,11 +166,11 @@ def test_each_side_is_what_a_market_with_that_policy_posts_whatever_was_actually
     assert read_side(preview, "after") == sum_posted(work_month(proposed, seed, cancels=False))
 
 
-def work_hour(harness: MarketHarness) -> list[Event]:
+def work_hour(harness: MarketHarness) -> list[pb.Event]:
     """Let Bo work for an hour, with one ride of 6 km and 1,091 s: $2.00 + $6.60 + $6.91 = $15.51."""
     harness.online()
     harness.serve(f"job-{harness.now}", dropoff=north(5000), trip_s=3600)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     return harness.log
 
 
@@ -200,7 +194,7 @@ def test_a_new_floor_counts_before_its_pay_period_has_ended() -> None:
 
 
 @pytest.mark.parametrize(("floor", "guaranteed"), [(FLOORS[1], 3000), (FLOORS[2], 4500 + 6 * 20)])
-def test_removing_a_floor_is_a_loss_before_its_top_up_is_paid(floor: PayFloor, guaranteed: int) -> None:
+def test_removing_a_floor_is_a_loss_before_its_top_up_is_paid(floor: pb.PayFloor, guaranteed: int) -> None:
     current = policy.load("plain")
     current.floors.append(floor)
     still_online = work_hour(MarketHarness(current))[:-1]
@@ -215,7 +209,7 @@ def test_a_cut_after_a_larger_raise_is_a_loss() -> None:
     work_hour(harness)
     raised = policy.load("plain")
     raised.pays[0].base += 100
-    harness.do(Command(oversight_pb.SetPolicyRequest(policy=raised, operator_id="olu")))
+    harness.do(Command(pb.SetPolicyRequest(policy=raised, operator_id="olu")))
 
     cut = policy.load("plain")
     cut.pays[0].base += 90
@@ -232,11 +226,11 @@ def test_a_cut_after_a_larger_raise_is_a_loss() -> None:
 
 
 def test_a_metered_ride_keeps_its_fare_when_only_pay_changes() -> None:
-    def ride(chosen: Policy) -> list[Event]:
+    def ride(chosen: pb.Policy) -> list[pb.Event]:
         harness = MarketHarness(chosen)
         harness.assign()
         harness.progress("PICKED_UP")
-        harness.do(Command(RepriceRideRequest(courier_id="bo", job_id="job", meter_minor_units=930)))
+        harness.do(Command(pb.RepriceRideRequest(courier_id="bo", job_id="job", meter_minor_units=930)))
         harness.progress("COMPLETED")
         return harness.log
 
@@ -253,7 +247,7 @@ def test_cancellations_and_prices_from_a_plugin_are_kept_and_counted() -> None:
     work_hour(harness)
     harness.assign()
     harness.wait(200)
-    harness.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
+    harness.do(Command(pb.CancelJobRequest(job_id="job", client_id="ann")))
     proposed = policy.load("plain")
     proposed.pays[0].base = 0
 
@@ -261,13 +255,13 @@ def test_cancellations_and_prices_from_a_plugin_are_kept_and_counted() -> None:
 
     assert preview.couriers[0].pay.after == 2000 + 500
     kept = {row.reason: row.count for row in preview.kept}
-    assert kept == {oversight_pb.KEPT_REASON_CANCELLATION: 1, oversight_pb.KEPT_REASON_NO_TARIFF: 1}
+    assert kept == {pb.KEPT_REASON_CANCELLATION: 1, pb.KEPT_REASON_NO_TARIFF: 1}
 
 
 def test_a_delivery_that_is_taken_back_pays_nothing_under_either_policy() -> None:
     harness = MarketHarness()
     harness.online()
-    harness.serve(kind=types_pb.JOB_KIND_DELIVERY)
+    harness.serve(kind=pb.JOB_KIND_DELIVERY)
     harness.do(intervention("take_back_delivery", "job", **BY))
     proposed = policy.load("plain")
     proposed.pays[1].base = 0
@@ -277,7 +271,7 @@ def test_a_delivery_that_is_taken_back_pays_nothing_under_either_policy() -> Non
     assert (preview.couriers[0].pay.after, preview.repriced_jobs) == (0, 0)
 
 
-def with_wage(wage: int) -> Policy:
+def with_wage(wage: int) -> pb.Policy:
     return policy.apply_changes(policy.load("plain"), f"employment.hourly_wage = {wage}")
 
 
@@ -291,7 +285,7 @@ def test_a_corrected_timesheet_is_repriced_at_the_new_wage() -> None:
     harness = MarketHarness(with_wage(1800))
     shift = work_hour(harness)[-1].courier_offline.shift
     times = {"start_time": shift.start_time, "end_time": {"seconds": shift.start_time.seconds + 600}}
-    asked = CorrectShiftRequest(courier_id="bo", shift_id=shift.shift_id, **times, **BY)
+    asked = pb.CorrectShiftRequest(courier_id="bo", shift_id=shift.shift_id, **times, **BY)
     harness.do(Command(CorrectShift(operator_id="olu", asked=asked, shifts=(shift,), until_us=harness.now)))
 
     (bo,) = reprice(harness.log, with_wage(900)).couriers

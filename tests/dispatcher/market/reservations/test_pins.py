@@ -15,13 +15,7 @@ from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import find_decisions
 from dispatcher.market import Market, queries
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest, SetBreakRequest
-from gig.v1.job_service_pb2 import CancelJobRequest, ChangeJobRequest, Dropoff, QuoteChangeRequest
-from gig.v1.operations_service_pb2 import PinSeriesRequest
-from gig.v1.people_service_pb2 import SetProfileRequest
-from gig.v1.series_pb2 import ChangeSeriesRequest
+from gig.v1 import pb
 from tests.sizes import costly
 from tests.support.kit import MarketHarness, intervention, north, place_at, stop
 from tests.support.logs import violations
@@ -41,13 +35,13 @@ from tests.support.market.scheduling import (
 
 TODAY = date(2023, 11, 14)
 TOMORROW = date(2023, 11, 15)
-OFFLINE = Command(GoOfflineRequest(courier_id="bo"))
+OFFLINE = Command(pb.GoOfflineRequest(courier_id="bo"))
 
 
 def market(preset: str = "plain", wage: int = 1500, more: str = "") -> MarketHarness:
     """Return a market with the courier Bo, who was never online."""
     harness = MarketHarness(policy.apply_changes(policy.load(preset), f"employment.hourly_wage = {wage}\n{more}"))
-    harness.do(Command(SetProfileRequest(person_id="bo", roles=["courier"])))
+    harness.do(Command(pb.SetProfileRequest(person_id="bo", roles=["courier"])))
     return harness
 
 
@@ -55,8 +49,8 @@ def parcel(harness: MarketHarness, job_id: str, metres: float, due: str = "12:00
     """Place a parcel for tomorrow from 09:00."""
     harness.place(
         job_id,
-        kind=types_pb.JOB_KIND_DELIVERY,
-        goods=types_pb.GOODS_PARCEL,
+        kind=pb.JOB_KIND_DELIVERY,
+        goods=pb.GOODS_PARCEL,
         dropoff=north(metres),
         pickup_after=timestamp(at("2023-11-15T09:00")),
         dropoff_before=timestamp(at(f"2023-11-15T{due}")),
@@ -78,7 +72,7 @@ def test_no_sentence_about_the_jobs_of_an_employee_has_an_amount_of_zero_or_an_e
     pin(harness, [parcel(harness, "planned", 1000)], mode)
     harness.assign()
     for job_id in "job", "planned":
-        harness.do(Command(CancelJobRequest(client_id="ann", job_id=job_id)))
+        harness.do(Command(pb.CancelJobRequest(client_id="ann", job_id=job_id)))
 
     rules = queries.policy(harness.market)
     decisions = (
@@ -95,8 +89,8 @@ def awaiting(harness: MarketHarness) -> list[str]:
 
 def change_dropoff(harness: MarketHarness) -> None:
     about = {"client_id": "ann", "job_id": "job"}
-    harness.do(Command(QuoteChangeRequest(dropoff=Dropoff(place=place_at(north(4000))), **about)))
-    harness.do(Command(ChangeJobRequest(change_id=harness.job().change.change_id, **about)))
+    harness.do(Command(pb.QuoteChangeRequest(dropoff=pb.Dropoff(place=place_at(north(4000))), **about)))
+    harness.do(Command(pb.ChangeJobRequest(change_id=harness.job().change.change_id, **about)))
 
 
 @costly()
@@ -155,8 +149,8 @@ def test_pinned_parcels_begin_together_with_their_late_employee_and_nobody_else(
     run_rounds(harness, 20)
     assert (pinned(harness), harness.courier_state("cy")) == (set(job_ids), "FREE")
 
-    harness.do(Command(GoOfflineRequest(courier_id="cy")))
-    harness.place("not pinned", kind=types_pb.JOB_KIND_DELIVERY, goods=types_pb.GOODS_PARCEL, dropoff=north(900))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="cy")))
+    harness.place("not pinned", kind=pb.JOB_KIND_DELIVERY, goods=pb.GOODS_PARCEL, dropoff=north(900))
     harness.online()
     run_rounds(harness, 1)
     assert (held(harness), pinned(harness)) == (set(job_ids), set())
@@ -170,22 +164,22 @@ def test_three_neighbours_share_the_van_that_they_are_pinned_to(wage: int) -> No
     job_ids = [scheduled(harness, f"job-{number}", pickup=north(100 * number)).job_id for number in range(3)]
     pin(harness, job_ids)
     until_pickup(harness, HOUR, "job-0")
-    harness.online(vehicle_type=types_pb.VEHICLE_TYPE_VAN)
+    harness.online(vehicle_type=pb.VEHICLE_TYPE_VAN)
     for job_id in [] if wage else job_ids:
         confirm(harness, job_id=job_id)
     run_rounds(harness, 60)
 
     purposes = [stop.purpose for stop in queries.courier(harness.market, "bo").plan]
-    assert purposes == [job_pb.STOP_PURPOSE_PICKUP] * 3 + [job_pb.STOP_PURPOSE_DROPOFF] * 3
+    assert purposes == [pb.STOP_PURPOSE_PICKUP] * 3 + [pb.STOP_PURPOSE_DROPOFF] * 3
     assert violations(harness.log) == []
 
 
 @pytest.mark.parametrize("preset", ["plain", "delivery", "shared"])
-@pytest.mark.parametrize("goods", [types_pb.GOODS_MEAL, types_pb.GOODS_PARCEL])
+@pytest.mark.parametrize("goods", [pb.GOODS_MEAL, pb.GOODS_PARCEL])
 def test_a_pinned_job_begins_however_late_and_far_away_its_employee_is(preset: str, goods: int) -> None:
     harness = market(preset)
     deadline = timestamp(harness.now + 13 * HOUR * SECOND)
-    scheduled(harness, kind=types_pb.JOB_KIND_DELIVERY, goods=goods, dropoff_before=deadline, stops=[stop(north(500))])
+    scheduled(harness, kind=pb.JOB_KIND_DELIVERY, goods=goods, dropoff_before=deadline, stops=[stop(north(500))])
     assign(harness)
     harness.wait(20 * HOUR)
     harness.online(at=north(60_000))
@@ -198,11 +192,11 @@ def test_a_pinned_job_waits_for_the_end_of_a_break() -> None:
     harness.online()
     scheduled(harness)
     assign(harness)
-    harness.do(Command(SetBreakRequest(courier_id="bo", on_break=True)))
+    harness.do(Command(pb.SetBreakRequest(courier_id="bo", on_break=True)))
     until_pickup(harness, 15 * MINUTE)
     run_rounds(harness, 30)
     assert pinned(harness) == {"job"}
-    harness.do(Command(SetBreakRequest(courier_id="bo", on_break=False)))
+    harness.do(Command(pb.SetBreakRequest(courier_id="bo", on_break=False)))
     run_rounds(harness, 1)
     assert held(harness) == {"job"}
 
@@ -225,7 +219,7 @@ def test_a_change_of_the_client_ends_only_the_pin_of_a_freelancer(wage: int, kep
     assert (pinned(harness), harness.job().stops[-1].place) == (kept, place_at(north(4000)))
 
 
-@pytest.mark.parametrize(("wage", "state"), [(1500, job_pb.JOB_CHANGE_STATE_MADE), (0, job_pb.JOB_CHANGE_STATE_ASKED)])
+@pytest.mark.parametrize(("wage", "state"), [(1500, pb.JOB_CHANGE_STATE_MADE), (0, pb.JOB_CHANGE_STATE_ASKED)])
 def test_only_a_freelancer_is_asked_about_the_change_of_an_accepted_job(wage: int, state: int) -> None:
     harness = market(wage=wage)
     harness.assign()
@@ -238,7 +232,7 @@ def test_a_pin_on_an_employee_does_not_make_an_early_cancellation_cost_a_fee() -
     harness.online()
     scheduled(harness)
     assign(harness)
-    harness.do(Command(CancelJobRequest(client_id="ann", job_id="job")))
+    harness.do(Command(pb.CancelJobRequest(client_id="ann", job_id="job")))
     assert harness.job().money.ListFields() == []
 
 
@@ -246,12 +240,12 @@ def test_a_pin_on_an_employee_does_not_make_an_early_cancellation_cost_a_fee() -
 def test_a_pinned_series_pins_its_present_and_its_next_job_until_the_pin_is_removed(wage: int, state: str) -> None:
     harness = created("FREQ=DAILY", harness=market(wage=wage))
     harness.wait(0)
-    harness.do(Command(PinSeriesRequest(series_id="run", assignment=to(mode=AGREED), **BY)))
+    harness.do(Command(pb.PinSeriesRequest(series_id="run", assignment=to(mode=AGREED), **BY)))
     assert reservation_state(harness, jobs(harness)[0].job_id) == state
     until_pickup(harness, 0, jobs(harness)[0].job_id)
     assert reservation_state(harness, jobs(harness)[1].job_id) == state
 
-    harness.do(Command(PinSeriesRequest(series_id="run", **BY)))
+    harness.do(Command(pb.PinSeriesRequest(series_id="run", **BY)))
     until_pickup(harness, 0, jobs(harness)[1].job_id)
     assert (len(jobs(harness)), pinned(harness)) == (3, set())
     assert violations(harness.log) == []
@@ -259,8 +253,8 @@ def test_a_pinned_series_pins_its_present_and_its_next_job_until_the_pin_is_remo
 
 def test_a_freelancer_is_asked_again_after_the_client_changes_a_pinned_series() -> None:
     harness = created("FREQ=DAILY", "2023-11-16T07:45", market(wage=0))
-    harness.do(Command(PinSeriesRequest(series_id="run", assignment=to(mode=AGREED), **BY)))
-    harness.do(Command(ChangeSeriesRequest(series_id="run", **repeated("FREQ=DAILY", "2023-11-16T05:00"))))
+    harness.do(Command(pb.PinSeriesRequest(series_id="run", assignment=to(mode=AGREED), **BY)))
+    harness.do(Command(pb.ChangeSeriesRequest(series_id="run", **repeated("FREQ=DAILY", "2023-11-16T05:00"))))
     harness.wait(12 * HOUR)
     assert len(queries.reservation_offers(harness.market, "bo")) == 1
 

@@ -21,14 +21,7 @@ from dispatcher.languages import ENGLISH
 from dispatcher.market import PositionDelta, queries
 from dispatcher.measures.catalogue.automation.decisions import offer_has_reason
 from dispatcher.measures.catalogue.governmentality.offer_terms import is_complete
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.courier_service_pb2 import GiveBackReservationRequest, GoOfflineRequest, GoOnlineRequest
-from gig.v1.job_service_pb2 import CancelJobRequest, ChangeJobRequest, Dropoff, QuoteChangeRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1 import pb
 from tests.support.kit import HERE, THERE, MarketHarness, place_at
 from tests.support.logs import violations
 from tests.support.market.scheduling import (
@@ -47,12 +40,12 @@ BEYOND = (40.80, -73.93)
 
 
 def begin_shift(harness: MarketHarness, end_us: int) -> None:
-    car = courier_pb.CourierProfile(vehicle_type="VEHICLE_TYPE_CAR")
-    online = courier_pb.GoOnline(profile=car, position=place_at(HERE).position, shift_end=timestamp(end_us))
-    harness.do(Command(GoOnlineRequest(courier_id="bo", online=online)))
+    car = pb.CourierProfile(vehicle_type="VEHICLE_TYPE_CAR")
+    online = pb.GoOnline(profile=car, position=place_at(HERE).position, shift_end=timestamp(end_us))
+    harness.do(Command(pb.GoOnlineRequest(courier_id="bo", online=online)))
 
 
-def kinds(events: list[events_pb.Event]) -> list[str]:
+def kinds(events: list[pb.Event]) -> list[str]:
     return [body_of(event) for event in events]
 
 
@@ -118,7 +111,7 @@ def test_a_job_that_nobody_confirms_goes_to_somebody_else_in_time():
     reserved(harness)
     harness.online("cy")
     (ended,) = [one for one in until_pickup(harness, 40 * MINUTE) if one.HasField("reservation_ended")]
-    assert ended.reservation_ended.cause == events_pb.RESERVATION_END_NOT_CONFIRMED
+    assert ended.reservation_ended.cause == pb.RESERVATION_END_NOT_CONFIRMED
     until_pickup(harness, 10 * MINUTE)
     harness.round()
     assert (harness.state(), harness.job().courier_id) == ("OFFERED", "cy")
@@ -129,7 +122,7 @@ def test_giving_a_job_back_has_no_consequence_for_the_courier():
     harness.online()
     job = reserved(harness)
     account = queries.account(harness.market, "bo")
-    harness.do(Command(GiveBackReservationRequest(courier_id="bo", job_id="job", reason="holiday")))
+    harness.do(Command(pb.GiveBackReservationRequest(courier_id="bo", job_id="job", reason="holiday")))
     assert queries.account(harness.market, "bo") == account
     assert (harness.state(), reservation_state(harness)) == ("SCHEDULED", "OPEN")
     harness.online("cy")
@@ -143,7 +136,7 @@ def test_a_courier_who_goes_offline_after_confirming_loses_the_job():
     reserved(harness)
     until_pickup(harness, HOUR)
     confirm(harness)
-    events = harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    events = harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     assert kinds(events) == ["reservation_ended", "courier_offline"]
     assert reservation_state(harness) == "OPEN"
 
@@ -172,7 +165,7 @@ def test_a_courier_reserves_a_job_tonight_and_does_it_in_the_shift_of_tomorrow()
     job = reserved(harness)
     assert timestamp_us(job.reservation.next_time) == timestamp_us(job.stops[0].after) - HOUR * SECOND
     harness.wait(HOUR)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     until_pickup(harness, HOUR)
     begin_shift(harness, harness.now + 8 * HOUR * SECOND)
     confirm(harness)
@@ -184,12 +177,12 @@ def test_a_courier_whose_shift_ends_before_the_pickup_can_confirm_with_a_longer_
     harness = MarketHarness(scheduling())
     harness.online()
     pickup_us = timestamp_us(reserved(harness).stops[0].after)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     until_pickup(harness, HOUR)
     begin_shift(harness, pickup_us - SECOND)
     with pytest.raises(WrongState, match="your shift ends before the pickup"):
         confirm(harness)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     begin_shift(harness, pickup_us + HOUR * SECOND)
     confirm(harness)
     until_pickup(harness, 0)
@@ -200,12 +193,12 @@ def test_a_courier_who_is_too_far_away_loses_the_job_while_others_can_still_come
     harness = MarketHarness(scheduling())
     harness.online()
     reserved(harness)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     until_pickup(harness, 55 * MINUTE)
     harness.online(at=(41.6, -73.0))
     confirm(harness)
     (ended,) = [one for one in harness.wait(0) if one.HasField("reservation_ended")]
-    assert ended.reservation_ended.cause == events_pb.RESERVATION_END_TOO_FAR
+    assert ended.reservation_ended.cause == pb.RESERVATION_END_TOO_FAR
     assert ended.reservation_ended.late_by.seconds > 0
 
 
@@ -235,7 +228,7 @@ def test_nobody_reserves_two_jobs_that_overlap():
     reserved(harness)
     scheduled(harness, "second", 12 * HOUR + 5 * MINUTE)
     events = harness.wait(0)
-    assert [one.scheduling_postponed.because for one in events] == [events_pb.POSTPONED_BECAUSE_NO_COURIER]
+    assert [one.scheduling_postponed.because for one in events] == [pb.POSTPONED_BECAUSE_NO_COURIER]
     scheduled(harness, "third", 15 * HOUR)
     harness.wait(0)
     assert reservation_state(harness, "third") == "OFFERED"
@@ -245,7 +238,7 @@ def test_cancelling_a_job_ends_its_reservation():
     harness = MarketHarness(scheduling())
     harness.online()
     reserved(harness)
-    assert kinds(harness.do(Command(CancelJobRequest(job_id="job", client_id="ann")))) == [
+    assert kinds(harness.do(Command(pb.CancelJobRequest(job_id="job", client_id="ann")))) == [
         "reservation_ended",
         "job_cancelled",
     ]
@@ -256,9 +249,11 @@ def test_a_job_that_changes_can_be_reserved_again_with_its_new_terms():
     harness = MarketHarness(scheduling())
     harness.online()
     reserved(harness)
-    harness.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", dropoff=Dropoff(place=place_at(BEYOND)))))
+    harness.do(
+        Command(pb.QuoteChangeRequest(client_id="ann", job_id="job", dropoff=pb.Dropoff(place=place_at(BEYOND))))
+    )
     change_id = harness.job().change.change_id
-    events = harness.do(Command(ChangeJobRequest(client_id="ann", job_id="job", change_id=change_id)))
+    events = harness.do(Command(pb.ChangeJobRequest(client_id="ann", job_id="job", change_id=change_id)))
     assert kinds(events)[-2:] == ["reservation_ended", "stop_changed"]
     assert not queries.reserved_jobs(harness.market, "bo")
     harness.wait(0)
@@ -276,7 +271,7 @@ def test_only_the_courier_who_has_reserved_a_job_can_confirm_it_and_only_when_as
     with pytest.raises(WrongState, match="too early"):
         confirm(harness)
     until_pickup(harness, HOUR)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     with pytest.raises(WrongState, match="go online before you confirm"):
         confirm(harness)
 
@@ -285,7 +280,7 @@ def test_a_courier_gives_reserved_jobs_back_before_their_data_is_erased():
     harness = MarketHarness(scheduling())
     harness.online()
     reserved(harness)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     with pytest.raises(WrongState, match="give it back first"):
         queries.check_erasable(harness.market, "bo")
 
@@ -311,7 +306,7 @@ def test_the_log_check_finds_a_job_that_two_couriers_have_reserved():
     harness = MarketHarness(scheduling())
     harness.online()
     reserved(harness)
-    twice = events_pb.Event(sequence=len(harness.log) + 1, time=harness.log[-1].time)
+    twice = pb.Event(sequence=len(harness.log) + 1, time=harness.log[-1].time)
     twice.reservation_answered.CopyFrom(harness.log[-1].reservation_answered)
     twice.reservation_answered.courier_id = "cy"
     assert violations(harness.log) == []
@@ -327,7 +322,7 @@ def test_every_decision_about_a_reserved_job_holds_its_reason():
     until_pickup(harness, 10 * MINUTE)
     for event in harness.log:
         for key in find_decisions(event):
-            assert explain(event, key.decision_id, key.person_id, policy_pb.Policy()).sentence
+            assert explain(event, key.decision_id, key.person_id, pb.Policy()).sentence
     offers = [event.offer_made.offer for event in harness.log if event.HasField("offer_made")]
     assert [offer_has_reason(offer) and is_complete(offer) for offer in offers] == [True]
     (job,) = (job for event in harness.log for job in event.reservation_offered.offer.jobs)
@@ -339,7 +334,7 @@ def test_the_courier_learns_why_the_market_gave_the_job_to_others():
     harness.online()
     reserved(harness)
     (ended,) = [one for one in until_pickup(harness, 40 * MINUTE) if one.HasField("reservation_ended")]
-    decision = explain(ended, ended.reservation_ended.decision_id, "bo", policy_pb.Policy())
+    decision = explain(ended, ended.reservation_ended.decision_id, "bo", pb.Policy())
     assert "because you didn't confirm it in time. This doesn't affect you in any other way." in decision.sentence
 
 
@@ -350,16 +345,16 @@ def test_clients_see_that_a_courier_has_agreed_but_not_who():
     harness.wait(0)
     assert not seen_by_client(job).HasField("reservation")
     harness.answer(job.reservation.offer_id)
-    assert seen_by_client(job).reservation == job_pb.Reservation(state=job_pb.RESERVATION_STATE_AGREED)
+    assert seen_by_client(job).reservation == pb.Reservation(state=pb.RESERVATION_STATE_AGREED)
 
 
-def seen_by_client(job: job_pb.Job) -> job_pb.Job:
-    response = job_service_pb.GetJobResponse(job=job)
+def seen_by_client(job: pb.Job) -> pb.Job:
+    response = pb.GetJobResponse(job=job)
     redact_job_for_client(response.job)
     return response.job
 
 
-def body_of(event: events_pb.Event) -> str:
+def body_of(event: pb.Event) -> str:
     return str(event.WhichOneof("body"))
 
 
@@ -383,9 +378,9 @@ def test_a_policy_with_times_that_do_not_fit_is_refused(text: str, field: str):
         policy.parse(f'extends = "plain"\n[matching.scheduling]\n{text}', "test")
 
 
-def publish(harness: MarketHarness, chosen: policy_pb.Policy) -> None:
+def publish(harness: MarketHarness, chosen: pb.Policy) -> None:
     """Publish a policy, and wait until it is in force."""
-    (event,) = harness.do(Command(SetPolicyRequest(policy=chosen, operator_id="olu")))
+    (event,) = harness.do(Command(pb.SetPolicyRequest(policy=chosen, operator_id="olu")))
     if event.HasField("policy_announced"):
         harness.wait((timestamp_us(event.policy_announced.effective_time) - harness.now) / SECOND)
 

@@ -10,9 +10,7 @@ from dispatcher.core.commands import Command
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import find_decisions
 from dispatcher.market import Market, queries
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.operations_service_pb2 import Assignment
-from gig.v1.oversight_service_pb2 import SetBlockRequest
+from gig.v1 import pb
 from services.cli.operate.lookups import describe_reservation_and_change
 from tests.support.kit import MarketHarness, intervention
 from tests.support.logs import violations
@@ -39,14 +37,12 @@ def harness() -> MarketHarness:
     return harness
 
 
-def reassign(
-    harness: MarketHarness, mode: transparency_pb.AssignmentMode.ValueType = transparency_pb.ASSIGNMENT_MODE_OFFER
-) -> None:
+def reassign(harness: MarketHarness, mode: pb.AssignmentMode.ValueType = pb.ASSIGNMENT_MODE_OFFER) -> None:
     harness.do(
         intervention(
             "reassign_job",
             "job",
-            assignment=Assignment(courier_id="cy", mode=mode, evidence="by telephone"),
+            assignment=pb.Assignment(courier_id="cy", mode=mode, evidence="by telephone"),
             **BY_OPERATOR,
         )
     )
@@ -58,7 +54,7 @@ def test_a_block_ends_only_the_reservations_of_its_pair_at_once(
 ) -> None:
     harness.do(
         Command(
-            SetBlockRequest(
+            pb.SetBlockRequest(
                 operator_id="olu", reason="a threat", client_id=client_id, courier_id=courier_id, blocked=True
             )
         )
@@ -83,7 +79,7 @@ def test_the_chosen_courier_can_decline_a_reassigned_reservation(harness: Market
 
 
 def test_a_courier_who_has_agreed_confirms_and_gets_the_job(harness: MarketHarness) -> None:
-    reassign(harness, transparency_pb.ASSIGNMENT_MODE_AGREED)
+    reassign(harness, pb.ASSIGNMENT_MODE_AGREED)
     assert Market.restore(harness.market.snapshot()).snapshot() == harness.market.snapshot()
     until_pickup(harness, HOUR)
     confirm(harness, "cy")

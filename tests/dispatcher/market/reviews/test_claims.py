@@ -9,24 +9,22 @@ from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, duration_us
 from dispatcher.log.projections import Rows
 from dispatcher.market import queries
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest
+from gig.v1 import pb
 from tests.dispatcher.market.reviews.helpers import strict
 from tests.support.kit import MarketHarness
 
 
-def with_review(chosen: policy_pb.Policy | None = None) -> tuple[MarketHarness, str]:
+def with_review(chosen: pb.Policy | None = None) -> tuple[MarketHarness, str]:
     harness = MarketHarness(chosen)
     harness.online()
-    harness.do(Command(OpenReviewRequest(operator_id="olu", subject_id="bo", statement="look at this")))
+    harness.do(Command(pb.OpenReviewRequest(operator_id="olu", subject_id="bo", statement="look at this")))
     (review_id,) = queries.reviews(harness.market)
     return harness, review_id
 
 
 def decide(harness: MarketHarness, review_id: str) -> None:
     reason = "looked at every job"
-    command = Command(DecideReviewRequest(reviewer_id="ria", review_id=review_id, outcome=2, reason=reason))
+    command = Command(pb.DecideReviewRequest(reviewer_id="ria", review_id=review_id, outcome=2, reason=reason))
     harness.do(command)
 
 
@@ -38,7 +36,7 @@ def time_spent_s(harness: MarketHarness) -> list[float]:
 def test_the_time_spent_begins_with_the_first_claim() -> None:
     harness, review_id = with_review()
     for _ in range(3):
-        harness.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
+        harness.do(Command(pb.ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
         harness.wait(100)
     decide(harness, review_id)
     assert time_spent_s(harness) == [300]
@@ -46,9 +44,9 @@ def test_the_time_spent_begins_with_the_first_claim() -> None:
 
 def test_the_time_between_two_claims_does_not_count() -> None:
     harness, review_id = with_review()
-    harness.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
+    harness.do(Command(pb.ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
     harness.wait(duration_us(queries.policy(harness.market).reviews.claim_limit) / SECOND)
-    harness.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
+    harness.do(Command(pb.ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
     harness.wait(100)
     decide(harness, review_id)
     assert time_spent_s(harness) == [100]
@@ -56,7 +54,7 @@ def test_the_time_between_two_claims_does_not_count() -> None:
 
 def test_the_table_of_reviews_keeps_the_event_that_opened_each() -> None:
     harness, review_id = with_review()
-    harness.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
+    harness.do(Command(pb.ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
     decide(harness, review_id)
     rows = Rows()
     sequences = {}
@@ -66,17 +64,19 @@ def test_the_table_of_reviews_keeps_the_event_that_opened_each() -> None:
         rows.add(event, kind, [])
     review, opened, last = rows.reviews[review_id]
     assert (opened, last) == (sequences["review_opened"], sequences["review_decided"])
-    assert review.outcome == transparency_pb.REVIEW_OUTCOME_OVERTURNED
+    assert review.outcome == pb.REVIEW_OUTCOME_OVERTURNED
 
 
 def test_an_account_has_at_most_one_review_at_a_time() -> None:
     harness, review_id = with_review(strict())
-    again = Command(OpenReviewRequest(operator_id="olu", subject_id="bo", statement="and at this"))
+    again = Command(pb.OpenReviewRequest(operator_id="olu", subject_id="bo", statement="and at this"))
     with pytest.raises(WrongState, match="already open"):
         harness.do(again)
-    harness.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
-    restricted = {"outcome": transparency_pb.REVIEW_OUTCOME_UPHELD, "level": policy_pb.STANDING_LEVEL_RESTRICTED}
-    harness.do(Command(DecideReviewRequest(reviewer_id="ria", review_id=review_id, reason="saw it all", **restricted)))
+    harness.do(Command(pb.ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
+    restricted = {"outcome": pb.REVIEW_OUTCOME_UPHELD, "level": pb.STANDING_LEVEL_RESTRICTED}
+    harness.do(
+        Command(pb.DecideReviewRequest(reviewer_id="ria", review_id=review_id, reason="saw it all", **restricted))
+    )
     harness.do(again)
     with pytest.raises(WrongState, match="already open"):
         harness.do(again)

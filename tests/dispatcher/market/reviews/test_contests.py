@@ -9,9 +9,7 @@ from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.market import Market, queries
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, OpenReviewRequest
+from gig.v1 import pb
 from ratings.standing import Level
 from tests.dispatcher.market.reviews.helpers import (
     ENDED,
@@ -67,7 +65,7 @@ def test_another_reviewer_decides_a_contested_restriction() -> None:
     decision_id = queries.account(harness.market, "bo").decision_id
     review_id = contest(harness, decision_of(harness, decision_id), "I was never late")
     with pytest.raises(NotYours, match="own decision"):
-        harness.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
+        harness.do(Command(pb.ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
     decide(harness, review_id, "sam", outcome=OVERTURNED)
     assert level(harness) is Level.GOOD
     harness.online()
@@ -78,12 +76,12 @@ def test_overturning_an_old_decision_keeps_later_ones() -> None:
     first = decision_of(harness, queries.account(harness.market, "bo").decision_id)
     decide(harness, review.review_id, level=WATCH)
     contested = contest(harness, decision_of(harness, queries.account(harness.market, "bo").decision_id))
-    opened = Command(OpenReviewRequest(operator_id="olu", subject_id="bo", statement="a new complaint"))
+    opened = Command(pb.OpenReviewRequest(operator_id="olu", subject_id="bo", statement="a new complaint"))
     again = harness.do(opened)[-1].review_opened.review.review_id
     decide(harness, again, "tia", level=ENDED)
     decide(harness, contested, "sam", outcome=OVERTURNED)
     assert level(harness) is Level.ENDED
-    assert first.kind == transparency_pb.DECISION_KIND_STANDING
+    assert first.kind == pb.DECISION_KIND_STANDING
 
 
 def test_the_reviewer_of_a_rating_cannot_decide_its_contest() -> None:
@@ -94,7 +92,7 @@ def test_the_reviewer_of_a_rating_cannot_decide_its_contest() -> None:
     revised = next(event.rating_revised.rating for event in harness.log if event.HasField("rating_revised"))
     review_id = contest(harness, decision_of(harness, revised.decision_id))
     with pytest.raises(NotYours, match="own decision"):
-        harness.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
+        harness.do(Command(pb.ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
     decide(harness, review_id, "sam", outcome=OVERTURNED)
     assert queries.rating_book(harness.market, "bo").rated["bo"].ratings == 0
 
@@ -133,7 +131,7 @@ def test_nobody_can_fill_the_queue_of_reviews_and_delay_the_answers_to_others() 
     harness = MarketHarness()
     for number in range(101):
         harness.place(f"job-{number}")
-        harness.do(Command(CancelJobRequest(job_id=f"job-{number}", client_id="ann")))
+        harness.do(Command(pb.CancelJobRequest(job_id=f"job-{number}", client_id="ann")))
     prices = [decision_of(harness, harness.job(f"job-{number}").price_decision_id, "ann") for number in range(101)]
     reviews = [contest(harness, price, person_id="ann") for price in prices[:100]]
     with pytest.raises(WrongState, match="100 of your contests are still open"):

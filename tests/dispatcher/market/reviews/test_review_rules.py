@@ -14,21 +14,16 @@ from dispatcher.log import lookups
 from dispatcher.log.projections import Projections, Rows
 from dispatcher.log.store import LogStore
 from dispatcher.market import queries
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness
 
 PEOPLE = ("ann", "bo", "cy", "dee", "eve")
-KINDS = [kind for kind in transparency_pb.ReviewKind.values() if kind]
+KINDS = [kind for kind in pb.ReviewKind.values() if kind]
 
 
 def flag(harness: MarketHarness, job_id: str) -> None:
     job = harness.job(job_id)
-    rating = rating_pb.RateJobRequest(
-        job_id=job_id, rater=job_pb.ACTOR_CLIENT, rater_id=job.client_id, stars=1, tags=["safety"]
-    )
+    rating = pb.RateJobRequest(job_id=job_id, rater=pb.ACTOR_CLIENT, rater_id=job.client_id, stars=1, tags=["safety"])
     harness.do(Command(rating))
 
 
@@ -57,7 +52,7 @@ def test_only_people_who_were_not_involved_decide(client, declines, order, by_na
     review_id = next(iter(queries.reviews(harness.market)))
 
     for person in order:
-        claim = Command(ClaimReviewRequest(reviewer_id=person, review_id=review_id if by_name else ""))
+        claim = Command(pb.ClaimReviewRequest(reviewer_id=person, review_id=review_id if by_name else ""))
         if person in part:
             with pytest.raises(NotYours if by_name else NotFound):
                 harness.do(claim)
@@ -87,13 +82,13 @@ def after_a_job() -> MarketHarness:
 def test_people_who_shared_a_job_decide_no_review_about_each_others_accounts(subject) -> None:
     """A courier once ended the account of a client who had given one star."""
     harness = after_a_job()
-    harness.do(Command(OpenReviewRequest(operator_id="olu", subject_id=subject, statement="two complaints")))
+    harness.do(Command(pb.OpenReviewRequest(operator_id="olu", subject_id=subject, statement="two complaints")))
     opened = queries.reviews(harness.market).values()
-    review_id = next(one.review_id for one in opened if one.kind == transparency_pb.REVIEW_KIND_STANDING)
+    review_id = next(one.review_id for one in opened if one.kind == pb.REVIEW_KIND_STANDING)
     for person in {"client", "declines", "holds"} - {subject}:
         with pytest.raises(NotYours, match="a person you have worked with"):
-            harness.do(Command(ClaimReviewRequest(reviewer_id=person, review_id=review_id)))
-    harness.do(Command(ClaimReviewRequest(reviewer_id="stranger", review_id=review_id)))
+            harness.do(Command(pb.ClaimReviewRequest(reviewer_id=person, review_id=review_id)))
+    harness.do(Command(pb.ClaimReviewRequest(reviewer_id="stranger", review_id=review_id)))
 
 
 async def test_the_tables_find_the_people_of_a_job_that_has_left_memory(pool) -> None:
@@ -116,11 +111,11 @@ async def test_the_tables_find_the_people_of_a_job_that_has_left_memory(pool) ->
 
     price = harness.job().price_decision_id
     about = [
-        transparency_pb.Review(review_id="of the job", job_id="job"),
-        transparency_pb.Review(review_id="of the decision", decision_id=price),
-        transparency_pb.Review(review_id="of another job", job_id="other", subject_id="somebody"),
+        pb.Review(review_id="of the job", job_id="job"),
+        pb.Review(review_id="of the decision", decision_id=price),
+        pb.Review(review_id="of another job", job_id="other", subject_id="somebody"),
         *(
-            transparency_pb.Review(review_id=f"{kind} of {subject}", kind=kind, subject_id=subject, job_id="other")
+            pb.Review(review_id=f"{kind} of {subject}", kind=kind, subject_id=subject, job_id="other")
             for kind in KINDS
             for subject in ("client", "declines", "holds")
         ),
@@ -141,14 +136,12 @@ def test_people_found_in_the_tables_can_neither_claim_nor_decide() -> None:
     review_id = next(iter(queries.reviews(harness.market)))
     conflicts = frozenset({review_id})
     with pytest.raises(NotYours):
-        harness.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id), conflicts=conflicts))
+        harness.do(Command(pb.ClaimReviewRequest(reviewer_id="ria", review_id=review_id), conflicts=conflicts))
     with pytest.raises(NotFound):
-        harness.do(Command(ClaimReviewRequest(reviewer_id="ria"), conflicts=conflicts))
-    harness.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
+        harness.do(Command(pb.ClaimReviewRequest(reviewer_id="ria"), conflicts=conflicts))
+    harness.do(Command(pb.ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
     decision = Command(
-        DecideReviewRequest(
-            reviewer_id="ria", review_id=review_id, outcome=transparency_pb.REVIEW_OUTCOME_UPHELD, reason="read"
-        ),
+        pb.DecideReviewRequest(reviewer_id="ria", review_id=review_id, outcome=pb.REVIEW_OUTCOME_UPHELD, reason="read"),
         conflicts=conflicts,
     )
     with pytest.raises(NotYours):

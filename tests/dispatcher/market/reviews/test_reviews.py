@@ -12,12 +12,7 @@ from dispatcher.measures import Measures
 from dispatcher.measures.catalogue.automation.agreement import SecondOpinions
 from dispatcher.measures.catalogue.automation.decisions import Decisions
 from dispatcher.measures.catalogue.automation.review_work import ReviewWork
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, OpenReviewRequest
+from gig.v1 import pb
 from ratings.standing import Level
 from tests.dispatcher.market.reviews.helpers import (
     ENDED,
@@ -72,8 +67,8 @@ def test_a_review_without_a_finding_clears_the_account() -> None:
 @pytest.mark.parametrize(
     ("field", "change"),
     [
-        ("level", {"level": policy_pb.STANDING_LEVEL_UNSPECIFIED}),
-        ("level", {"level": policy_pb.STANDING_LEVEL_UNDER_REVIEW}),
+        ("level", {"level": pb.STANDING_LEVEL_UNSPECIFIED}),
+        ("level", {"level": pb.STANDING_LEVEL_UNDER_REVIEW}),
         ("level", {"level": ENDED, "outcome": OVERTURNED}),
         ("reason", {"level": WATCH, "reason": " " * 20}),
         ("compensation_minor_units", {"level": WATCH, "compensation_minor_units": 5}),
@@ -91,21 +86,23 @@ def test_an_invalid_decision_is_refused_with_its_field(field, change) -> None:
 def test_a_decision_needs_a_valid_claim_by_another_person() -> None:
     harness, review = under_review()
     with pytest.raises(NotYours, match="about yourself"):
-        harness.do(Command(ClaimReviewRequest(reviewer_id="bo", review_id=review.review_id)))
+        harness.do(Command(pb.ClaimReviewRequest(reviewer_id="bo", review_id=review.review_id)))
     unclaimed = Command(
-        DecideReviewRequest(reviewer_id="ria", review_id=review.review_id, outcome=UPHELD, reason=REASON, level=WATCH)
+        pb.DecideReviewRequest(
+            reviewer_id="ria", review_id=review.review_id, outcome=UPHELD, reason=REASON, level=WATCH
+        )
     )
     with pytest.raises(WrongState, match="claim this review first"):
         harness.do(unclaimed)
-    harness.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review.review_id)))
+    harness.do(Command(pb.ClaimReviewRequest(reviewer_id="ria", review_id=review.review_id)))
     with pytest.raises(WrongState, match="another reviewer"):
-        harness.do(Command(ClaimReviewRequest(reviewer_id="sam", review_id=review.review_id)))
+        harness.do(Command(pb.ClaimReviewRequest(reviewer_id="sam", review_id=review.review_id)))
     harness.wait(1801)
     with pytest.raises(WrongState, match="has expired"):
         harness.do(unclaimed)
-    harness.do(Command(ClaimReviewRequest(reviewer_id="sam")))
+    harness.do(Command(pb.ClaimReviewRequest(reviewer_id="sam")))
     with pytest.raises(NotFound):
-        harness.do(Command(ClaimReviewRequest(reviewer_id="tia")))
+        harness.do(Command(pb.ClaimReviewRequest(reviewer_id="tia")))
 
 
 def test_an_opinion_is_paid_and_records_its_time() -> None:
@@ -113,7 +110,7 @@ def test_an_opinion_is_paid_and_records_its_time() -> None:
     given = decide(harness, review.review_id, level=WATCH)[0].review_opinion_given
     assert given.opinion.time_spent.seconds == 90
     legs = {(leg.account, leg.holder_id): leg.minor_units for leg in given.postings.legs}
-    assert legs == {(types_pb.ACCOUNT_REVIEWER, "ria"): 250, (types_pb.ACCOUNT_PLATFORM, ""): -250}
+    assert legs == {(pb.ACCOUNT_REVIEWER, "ria"): 250, (pb.ACCOUNT_PLATFORM, ""): -250}
 
 
 def test_two_different_opinions_need_a_third_and_the_majority_decides() -> None:
@@ -121,7 +118,7 @@ def test_two_different_opinions_need_a_third_and_the_majority_decides() -> None:
     decide(harness, review.review_id, "ria", level=ENDED)
     assert level(harness) is Level.UNDER_REVIEW
     with pytest.raises(WrongState, match="already given your opinion"):
-        harness.do(Command(ClaimReviewRequest(reviewer_id="ria", review_id=review.review_id)))
+        harness.do(Command(pb.ClaimReviewRequest(reviewer_id="ria", review_id=review.review_id)))
     decide(harness, review.review_id, "sam", outcome=OVERTURNED)
     assert level(harness) is Level.UNDER_REVIEW
     decide(harness, review.review_id, "tia", level=ENDED)
@@ -151,7 +148,7 @@ def test_a_job_that_is_released_by_a_review_is_not_the_couriers_fault() -> None:
     harness.answer(harness.job("last").offer_id)
     events = decide(harness, review.review_id, level=ENDED)
     released = next(event.job_released for event in events if event.HasField("job_released"))
-    assert released.fault == job_pb.FAULT_PLATFORM
+    assert released.fault == pb.FAULT_PLATFORM
     assert queries.account(harness.market, "bo").conduct.released == 0
 
 
@@ -160,7 +157,7 @@ def test_an_excluded_rating_counts_after_a_human_decides_so() -> None:
     harness.online()
     rated(harness, 1, 1, tags=("safety",))
     review = next(iter(queries.reviews(harness.market).values()))
-    assert review.kind == transparency_pb.REVIEW_KIND_RATING
+    assert review.kind == pb.REVIEW_KIND_RATING
     assert queries.rating_book(harness.market, "bo").rated["bo"].ratings == 0
     decide(harness, review.review_id, outcome=OVERTURNED)
     assert queries.rating_book(harness.market, "bo").rated["bo"].ratings == 1
@@ -169,11 +166,11 @@ def test_an_excluded_rating_counts_after_a_human_decides_so() -> None:
 def test_an_operator_can_open_a_review_but_not_decide_it() -> None:
     harness = MarketHarness()
     harness.online()
-    opened = Command(OpenReviewRequest(operator_id="olu", subject_id="bo", statement="a complaint by telephone"))
+    opened = Command(pb.OpenReviewRequest(operator_id="olu", subject_id="bo", statement="a complaint by telephone"))
     review_id = harness.do(opened)[-1].review_opened.review.review_id
     assert level(harness) is Level.UNDER_REVIEW
     with pytest.raises(NotYours, match="own decision"):
-        harness.do(Command(ClaimReviewRequest(reviewer_id="olu", review_id=review_id)))
+        harness.do(Command(pb.ClaimReviewRequest(reviewer_id="olu", review_id=review_id)))
     with pytest.raises(WrongState, match="already open"):
         harness.do(opened)
     decide(harness, review_id, "sam", level=RESTRICTED)
@@ -182,7 +179,7 @@ def test_an_operator_can_open_a_review_but_not_decide_it() -> None:
 
 def test_a_client_whose_account_is_ended_cannot_place() -> None:
     harness = MarketHarness()
-    opened = Command(OpenReviewRequest(operator_id="olu", subject_id="ann", statement="does not pay"))
+    opened = Command(pb.OpenReviewRequest(operator_id="olu", subject_id="ann", statement="does not pay"))
     decide(harness, harness.do(opened)[-1].review_opened.review.review_id, level=ENDED)
     with pytest.raises(WrongState, match="ended"):
         harness.place()
@@ -193,7 +190,7 @@ def test_a_person_with_activity_in_progress_cannot_be_erased() -> None:
     erase = Command(commands.ErasePerson(person_id="bo", pseudonym="erased-1"))
     with pytest.raises(WrongState, match="go offline"):
         harness.do(erase)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     with pytest.raises(WrongState, match="of this account is open"):
         harness.do(erase)
     decide(harness, review.review_id, level=WATCH)
@@ -205,7 +202,7 @@ def test_a_person_with_activity_in_progress_cannot_be_erased() -> None:
 
 def test_a_reviewer_cannot_be_erased_before_their_reviews_end() -> None:
     harness, review = under_review(second_opinions=10_000)
-    harness.do(Command(OpenReviewRequest(operator_id="olu", subject_id="ann", statement="does not pay")))
+    harness.do(Command(pb.OpenReviewRequest(operator_id="olu", subject_id="ann", statement="does not pay")))
     decide(harness, review.review_id, "ria", level=WATCH)
     for person in ("ria", "olu"):
         with pytest.raises(WrongState, match="of your decision is open"):

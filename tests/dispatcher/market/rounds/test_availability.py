@@ -11,14 +11,14 @@ from dispatcher import policy
 from dispatcher.core.errors import InvalidField
 from dispatcher.market import PositionDelta
 from dispatcher.market.rounds.availability import Availability, expected_nearest_distance
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness
 
 FAR = (41.5, -73.0)
 
 
-def availability(harness: MarketHarness, kind: types_pb.JobKind.ValueType = types_pb.JOB_KIND_RIDE) -> Availability:
-    here = types_pb.Position(latitude=HERE[0], longitude=HERE[1])
+def availability(harness: MarketHarness, kind: pb.JobKind.ValueType = pb.JOB_KIND_RIDE) -> Availability:
+    here = pb.Position(latitude=HERE[0], longitude=HERE[1])
     return harness.market.estimate_availability(here, kind, PositionDelta.none(), harness.now)
 
 
@@ -61,14 +61,14 @@ def test_a_courier_who_is_free_soon_counts_for_the_wait() -> None:
 
 def test_a_kind_of_job_that_the_market_does_not_serve_is_refused() -> None:
     only_rides = policy.load("plain")
-    rides = [tariff for tariff in only_rides.fares if tariff.kind == types_pb.JOB_KIND_RIDE]
+    rides = [tariff for tariff in only_rides.fares if tariff.kind == pb.JOB_KIND_RIDE]
     del only_rides.fares[:]
     only_rides.fares.extend(rides)
     harness = MarketHarness(only_rides)
-    here = types_pb.Position(latitude=HERE[0], longitude=HERE[1])
-    assert harness.market.surge_percent(here, types_pb.JOB_KIND_RIDE, harness.now) == 100
+    here = pb.Position(latitude=HERE[0], longitude=HERE[1])
+    assert harness.market.surge_percent(here, pb.JOB_KIND_RIDE, harness.now) == 100
     with pytest.raises(InvalidField, match="does not serve"):
-        harness.market.surge_percent(here, types_pb.JOB_KIND_DELIVERY, harness.now)
+        harness.market.surge_percent(here, pb.JOB_KIND_DELIVERY, harness.now)
 
 
 @given(st.integers(1, 200), st.integers(0, 2**32 - 1))

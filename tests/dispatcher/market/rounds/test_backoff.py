@@ -15,8 +15,7 @@ from dispatcher.explain.policy_document import format_policy_document
 from dispatcher.market import Market
 from dispatcher.market.state.rounds import Exclusion, compute_backoff_us, next_exclusion
 from dispatcher.policy import document
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1 import pb
 from tests.sizes import Size, costly, full_only
 from tests.support.kit import HERE, MarketHarness
 
@@ -25,7 +24,7 @@ COURIERS = ("bo", "cy", "di")
 WAYS = ("decline", "let pass", "give up")
 
 
-def offers(reoffer_after: float | None = None, **backoff: float) -> policy_pb.OfferPolicy:
+def offers(reoffer_after: float | None = None, **backoff: float) -> pb.OfferPolicy:
     """Return an offer policy as it is published, with missing parts filled in."""
     chosen = policy.load("plain")
     chosen.offers.Clear()
@@ -52,7 +51,7 @@ OFFERS = st.builds(
 class Decliners(MarketHarness):
     """Three couriers at one place who refuse every offer, and rounds every 2 s."""
 
-    def __init__(self, offers_: policy_pb.OfferPolicy) -> None:
+    def __init__(self, offers_: pb.OfferPolicy) -> None:
         chosen = policy.load("plain")
         chosen.offers.CopyFrom(offers_)
         super().__init__(chosen)
@@ -135,7 +134,7 @@ def test_a_withdrawn_offer_does_not_count() -> None:
     harness = Decliners(offers(5.0))
     harness.round()
     courier_id = harness.job().courier_id
-    harness.do(Command(GoOfflineRequest(courier_id=courier_id)))
+    harness.do(Command(pb.GoOfflineRequest(courier_id=courier_id)))
     assert not harness.market.snapshot().exclusions
 
 

@@ -9,15 +9,16 @@ from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.measures import Measures
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1.oversight_service_pb2 import SetBlockRequest
+from gig.v1 import pb
 from matching.solve.round import solve
 from tests.support.kit import MarketHarness
 from tests.support.logs import violations
 from tests.support.market.operations import assign
 from tests.support.market.scheduling import scheduling
 
-BLOCK = Command(SetBlockRequest(client_id="ann", courier_id="bo", blocked=True, operator_id="olu", reason="asked for"))
+BLOCK = Command(
+    pb.SetBlockRequest(client_id="ann", courier_id="bo", blocked=True, operator_id="olu", reason="asked for")
+)
 
 
 def waiting() -> MarketHarness:
@@ -38,13 +39,11 @@ def check_whole(harness: MarketHarness) -> None:
     for event in harness.log:
         measures.apply(event)
     couriers = queries.couriers(harness.market)
-    online = {name for name, one in couriers.items() if one.state != courier_pb.COURIER_STATE_OFFLINE}
+    online = {name for name, one in couriers.items() if one.state != pb.COURIER_STATE_OFFLINE}
     assert measures.records.online.keys() == online
     assert sorted(measures.records.count_couriers_by_state().elements()) == sorted(
         {"offered": "free", "with_job": "with_job"}.get(name, name)
-        for name in (
-            courier_pb.CourierState.Name(couriers[who].state).removeprefix("COURIER_STATE_").lower() for who in online
-        )
+        for name in (pb.CourierState.Name(couriers[who].state).removeprefix("COURIER_STATE_").lower() for who in online)
     )
     live = {name for name, job in queries.jobs(harness.market).items() if not job.HasField("end_time")}
     assert measures.records.jobs.keys() == live
@@ -75,7 +74,9 @@ def test_a_block_leaves_offers_of_other_clients_and_jobs_in_progress() -> None:
     harness = waiting()
     harness.round()
     harness.do(
-        Command(SetBlockRequest(client_id="eve", courier_id="bo", blocked=True, operator_id="olu", reason="asked for"))
+        Command(
+            pb.SetBlockRequest(client_id="eve", courier_id="bo", blocked=True, operator_id="olu", reason="asked for")
+        )
     )
     assert harness.state() == "OFFERED"
     harness.answer(harness.job().offer_id)

@@ -14,11 +14,7 @@ from dispatcher.explain.privacy import redact_job_for_client
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.engine.scheduler import Scheduler, SimulatedPositions
 from dispatcher.policy.loading import apply_changes
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.job_service_pb2 import ReportReadyRequest
+from gig.v1 import pb
 from matching.solve.round import fall_back, solve
 from tests.sizes import costly
 from tests.support.kit import HERE, MarketHarness, north
@@ -27,7 +23,7 @@ from tests.support.logs import violations
 # A leg is 1.2 times the straight line, so a courier needs 25 min for 7.5 km.
 SPEED_MPS = 6.0
 FAR = north(7500)
-DELIVERY = types_pb.JOB_KIND_DELIVERY
+DELIVERY = pb.JOB_KIND_DELIVERY
 
 
 def market(preset: str = "plain", changes: str = "") -> MarketHarness:
@@ -39,7 +35,7 @@ def book(harness: MarketHarness, job_id: str = "job", in_s: int = 3600, **more: 
     harness.place(job_id, pickup_after=timestamp(harness.now + in_s * SECOND), **more)
 
 
-def wait_for_offer(harness: MarketHarness, minutes: int = 120) -> offer_pb.Offer:
+def wait_for_offer(harness: MarketHarness, minutes: int = 120) -> pb.Offer:
     """Run a round each minute, and return the first offer."""
     for _ in range(minutes):
         harness.round()
@@ -49,8 +45,8 @@ def wait_for_offer(harness: MarketHarness, minutes: int = 120) -> offer_pb.Offer
     raise AssertionError("no round made an offer")
 
 
-def get_client_view(harness: MarketHarness) -> job_pb.Job:
-    job = job_pb.Job()
+def get_client_view(harness: MarketHarness) -> pb.Job:
+    job = pb.Job()
     job.CopyFrom(harness.job())
     redact_job_for_client(job)
     return job
@@ -111,7 +107,7 @@ def test_a_booking_moves_to_another_courier_when_its_own_goes_offline() -> None:
     harness.round()
     assert set(queries.planned_runs(harness.market)) == {queries.courier_number(harness.market, "bo")}
 
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     offer = wait_for_offer(harness)
     assert offer.courier_id == "cy"
     assert harness.now + 1500 * SECOND <= timestamp_us(harness.job().stops[0].after)
@@ -279,7 +275,7 @@ def test_a_parcel_that_is_ready_only_after_its_deadline_is_still_offered() -> No
     harness.online(speed_mps=SPEED_MPS)
     harness.place(kind=DELIVERY, dropoff=north(900), dropoff_before=timestamp(harness.now + 600 * SECOND))
     ready_time = timestamp(harness.now + 1200 * SECOND)
-    harness.do(Command(ReportReadyRequest(job_id="job", reporter_id="ann", ready_time=ready_time), role="client"))
+    harness.do(Command(pb.ReportReadyRequest(job_id="job", reporter_id="ann", ready_time=ready_time), role="client"))
     assert [job.job_id for job in wait_for_offer(harness).jobs] == ["job"]
 
 

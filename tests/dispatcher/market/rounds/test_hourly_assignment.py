@@ -11,10 +11,7 @@ from dispatcher.core.times import duration_us
 from dispatcher.explain.no_offer import Reruns
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.scheduler import Scheduler, SimulatedPositions
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, OfferAnswer
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
-from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1 import pb
 from matching.solve.round import solve
 from tests.support.kit import MarketHarness, intervention, north
 from tests.support.logs import violations
@@ -27,12 +24,12 @@ def market(preset: str = "plain", *, propose: bool = False, wave_size: int = 1) 
     chosen.offers.wave_size = wave_size
     chosen.standing.declines_may_count = True
     harness = MarketHarness(chosen)
-    harness.do(Command(SetProfileRequest(person_id="bo", hourly_wage=1450), caller_id="olu"))
+    harness.do(Command(pb.SetProfileRequest(person_id="bo", hourly_wage=1450), caller_id="olu"))
     harness.online()
     return harness
 
 
-def offers(harness: MarketHarness) -> list[offer_pb.Offer]:
+def offers(harness: MarketHarness) -> list[pb.Offer]:
     harness.round()
     return list(queries.offers(harness.market).values())
 
@@ -52,8 +49,8 @@ def test_handing_back_needs_a_reason_and_does_not_count_for_standing() -> None:
     (offer,) = offers(harness)
     with pytest.raises(InvalidField, match=r"answer\.reason"):
         harness.answer(offer.offer_id, accept=False)
-    answer = OfferAnswer(offer_id=offer.offer_id, answer="ANSWER_DECLINE", reason="A flat tyre")
-    harness.do(Command(AnswerOfferRequest(courier_id="bo", answer=answer)))
+    answer = pb.OfferAnswer(offer_id=offer.offer_id, answer="ANSWER_DECLINE", reason="A flat tyre")
+    harness.do(Command(pb.AnswerOfferRequest(courier_id="bo", answer=answer)))
     harness.place()
     harness.answer(offers(harness)[0].offer_id)
     with pytest.raises(InvalidField, match=r"progress\.reason"):
@@ -114,7 +111,7 @@ def test_others_still_get_offers_and_a_proposal_is_explained_and_ends_with_the_s
     reruns.after_event(Market.replay(before), before[-1], harness.log[len(before)])
     assert reruns.results[0].verified
     assert "You were suggested" in reruns.build_response().sentence
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     assert not list(queries.proposals(harness.market))
 
 
@@ -122,5 +119,5 @@ def test_the_next_round_assigns_a_proposed_job_once_the_policy_allows_it() -> No
     harness = market(propose=True)
     harness.place()
     assert not offers(harness)
-    harness.do(Command(SetPolicyRequest(operator_id="olu", policy=policy.load("plain"))))
+    harness.do(Command(pb.SetPolicyRequest(operator_id="olu", policy=policy.load("plain"))))
     assert [offer.assigned for offer in offers(harness)] == [True]

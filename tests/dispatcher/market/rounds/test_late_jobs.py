@@ -14,12 +14,12 @@ from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.market.job_model.stops import DROPOFF
 from dispatcher.policy.loading import apply_changes
 from dispatcher.pricing.terms import get_policy_weights
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.edges.costs import compute_overdue_cost
 from tests.sizes import costly
 from tests.support.kit import MarketHarness, north
 
-DELIVERY = types_pb.JOB_KIND_DELIVERY
+DELIVERY = pb.JOB_KIND_DELIVERY
 
 
 def market(growth: float, changes: str = "") -> MarketHarness:

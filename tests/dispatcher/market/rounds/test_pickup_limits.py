@@ -13,11 +13,7 @@ from dispatcher.explain.notice import build_short_notice
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.engine.scheduler import Scheduler, SimulatedPositions
 from dispatcher.policy.loading import apply_changes
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest, SetDestinationRequest
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest, SetZonesRequest
+from gig.v1 import pb
 from matching.solve.round import solve
 from tests.sizes import costly
 from tests.support.kit import HERE, LatLng, MarketHarness, intervention, north, place_at
@@ -66,7 +62,7 @@ def is_offered(harness: MarketHarness, pickup_s: float, **more: object) -> bool:
 
 
 def cancel(harness: MarketHarness, job_id: str) -> None:
-    harness.do(Command(CancelJobRequest(job_id=job_id, client_id=harness.job(job_id).client_id)))
+    harness.do(Command(pb.CancelJobRequest(job_id=job_id, client_id=harness.job(job_id).client_id)))
 
 
 @costly()
@@ -87,7 +83,7 @@ def test_the_round_and_its_explanations_use_the_same_limit(case, margin_s) -> No
 
     harness.round()
     assert harness.state() == ("OFFERED" if is_within else "QUEUED")
-    assert why(harness, "bo").rounds[-1].gate == (0 if is_within else offer_pb.ELIGIBILITY_FILTER_PICKUP_LIMIT)
+    assert why(harness, "bo").rounds[-1].gate == (0 if is_within else pb.ELIGIBILITY_FILTER_PICKUP_LIMIT)
 
 
 def test_couriers_are_told_the_rule() -> None:
@@ -149,28 +145,28 @@ def test_a_ride_in_a_queue_zone_is_exempt() -> None:
 
 
 def test_a_delivery_is_exempt() -> None:
-    assert is_offered(market(0, 0, 0), 600, kind=types_pb.JOB_KIND_DELIVERY)
+    assert is_offered(market(0, 0, 0), 600, kind=pb.JOB_KIND_DELIVERY)
 
 
 @pytest.mark.parametrize(
     ("needs", "is_exempt"),
     [
         ({"skills": ["ramp"]}, True),
-        ({"vehicle_types": [types_pb.VEHICLE_TYPE_VAN]}, True),
-        ({"load": types_pb.Load(persons=6)}, True),
-        ({"load": types_pb.Load(persons=4)}, False),
+        ({"vehicle_types": [pb.VEHICLE_TYPE_VAN]}, True),
+        ({"load": pb.Load(persons=6)}, True),
+        ({"load": pb.Load(persons=4)}, False),
     ],
 )
 def test_a_ride_that_not_every_car_can_take_is_exempt(needs: dict[str, object], is_exempt: bool) -> None:
     harness = market(0, 0, 0)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
-    harness.online("cy", skills=["ramp"], vehicle_type=types_pb.VEHICLE_TYPE_VAN)
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
+    harness.online("cy", skills=["ramp"], vehicle_type=pb.VEHICLE_TYPE_VAN)
     assert is_offered(harness, 600, **needs) == is_exempt
 
 
 def test_a_courier_with_a_destination_has_no_limit() -> None:
     harness = market(0, 0, 0)
-    harness.do(Command(SetDestinationRequest(courier_id="bo", destination=place_at(at(-2000)).position)))
+    harness.do(Command(pb.SetDestinationRequest(courier_id="bo", destination=place_at(at(-2000)).position)))
     assert is_offered(harness, 600, dropoff=at(-1500))
 
 
@@ -200,7 +196,7 @@ def test_an_operator_can_assign_a_ride_beyond_the_limit() -> None:
 @example(["accept", "cancel"] * 5)
 def test_a_client_who_orders_and_cancels_beside_a_car_changes_no_offer(steps: list[str]) -> None:
     harness = market(2000, 2000, 2000)
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
 
     # Eve's first open order is trusted, like anybody's. It alone cannot bring a limit below 900 s.
     open_ids = []
@@ -218,7 +214,7 @@ def test_a_client_who_orders_and_cancels_beside_a_car_changes_no_offer(steps: li
     harness.online("bo")
     harness.place(pickup=at(-890))
     wait = harness.market.explain_wait("job", PositionDelta.none(), harness.now)
-    assert offer_pb.ELIGIBILITY_FILTER_PICKUP_LIMIT not in [count.gate for count in wait.gates]
+    assert pb.ELIGIBILITY_FILTER_PICKUP_LIMIT not in [count.gate for count in wait.gates]
 
 
 def test_orders_from_many_accounts_count_only_while_a_courier_has_them() -> None:
@@ -227,10 +223,10 @@ def test_orders_from_many_accounts_count_only_while_a_courier_has_them() -> None
 
     for number in range(5):
         cancel(harness, f"recent-{number}")
-        harness.do(Command(GoOfflineRequest(courier_id=f"car-of-recent-{number}")))
+        harness.do(Command(pb.GoOfflineRequest(courier_id=f"car-of-recent-{number}")))
     harness.online("far", at(5000))
     for number in range(30):
-        harness.place(f"too-big-{number}", f"eve-{number}", load=types_pb.Load(persons=6))
+        harness.place(f"too-big-{number}", f"eve-{number}", load=pb.Load(persons=6))
     harness.round()
     assert harness.state() == "OFFERED"
 
@@ -238,7 +234,7 @@ def test_orders_from_many_accounts_count_only_while_a_courier_has_them() -> None
 def test_rides_stop_counting_when_their_pickup_becomes_a_queue_zone() -> None:
     harness = market(100, 100, 100)
     assert not is_offered(harness, 600)
-    harness.do(Command(SetZonesRequest(geojson=zone_at(at(100)), operator_id="olu")))
+    harness.do(Command(pb.SetZonesRequest(geojson=zone_at(at(100)), operator_id="olu")))
     harness.round()
     assert harness.state() == "OFFERED"
 
@@ -254,7 +250,7 @@ def test_a_restored_market_has_the_same_limits() -> None:
 def test_a_client_learns_nothing_about_exact_positions(car_m: float, riders_m: float, pickup_s: int) -> None:
     def explain(car: LatLng, riders_s: float) -> str:
         harness = market(riders_s, riders_s, riders_s)
-        harness.do(Command(GoOfflineRequest(courier_id="bo")))
+        harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
         harness.online("cy", car)
         harness.place(pickup=at(-pickup_s))
         return harness.market.explain_wait("job", PositionDelta.none(), harness.now, for_client=True).sentence
@@ -277,6 +273,6 @@ def test_a_new_capacity_applies_to_recent_rides_as_it_would_after_a_restart() ->
     smaller = apply_changes(
         queries.policy(harness.market), 'capacities = [{vehicle_type = "VEHICLE_TYPE_CAR", capacity = {persons = 2}}]'
     )
-    harness.do(Command(SetPolicyRequest(operator_id="olu", policy=smaller)))
+    harness.do(Command(pb.SetPolicyRequest(operator_id="olu", policy=smaller)))
     harness.round()
     assert harness.state() == "OFFERED"

@@ -11,11 +11,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.job_model.stops import PICKUP_ID
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.oversight_service_pb2 import SetBlockRequest, SetPolicyRequest, SetZonesRequest
+from gig.v1 import pb
 from matching.solve.round import solve
 from tests.support.kit import MarketHarness, place_at, stop
 from tests.support.logs import violations
@@ -36,11 +32,11 @@ def plan(harness: MarketHarness) -> str:
 
 def bar_cars(harness: MarketHarness, where: tuple[float, float] = at(0, 600)) -> None:
     zone = square(where[1] - 0.001, where[0] - 0.001, 0.002, name="park", rule="no_entry", vehicles=["car"])
-    harness.do(Command(SetZonesRequest(geojson=collection(zone), operator_id="olu")))
+    harness.do(Command(pb.SetZonesRequest(geojson=collection(zone), operator_id="olu")))
 
 
 def stop_sharing(harness: MarketHarness) -> None:
-    harness.do(Command(SetPolicyRequest(policy=policy.load("plain"), operator_id="olu")))
+    harness.do(Command(pb.SetPolicyRequest(policy=policy.load("plain"), operator_id="olu")))
 
 
 def move_pickup(harness: MarketHarness) -> None:
@@ -49,12 +45,12 @@ def move_pickup(harness: MarketHarness) -> None:
 
 
 def come_back_by_bicycle(harness: MarketHarness) -> None:
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
-    harness.online(vehicle_type=types_pb.VEHICLE_TYPE_BICYCLE)
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
+    harness.online(vehicle_type=pb.VEHICLE_TYPE_BICYCLE)
 
 
 def block(harness: MarketHarness) -> None:
-    harness.do(Command(SetBlockRequest(client_id="cy", courier_id="bo", blocked=True, **BY_OPERATOR)))
+    harness.do(Command(pb.SetBlockRequest(client_id="cy", courier_id="bo", blocked=True, **BY_OPERATOR)))
 
 
 # What happens after the offer of b, and Bo's plan after they try to accept it.
@@ -63,7 +59,7 @@ MEANWHILE: dict[str, tuple[Callable[[MarketHarness], object], str]] = {
     "arrives": (lambda harness: harness.progress("ARRIVED", "a"), "bbaa"),
     "picks up": (lambda harness: harness.progress("PICKED_UP", "a"), "a"),
     "gives a job back": (lambda harness: harness.progress("FAILED", "a"), "bb"),
-    "a job is cancelled": (lambda harness: harness.do(Command(CancelJobRequest(job_id="a", client_id="ann"))), "bb"),
+    "a job is cancelled": (lambda harness: harness.do(Command(pb.CancelJobRequest(job_id="a", client_id="ann"))), "bb"),
     "a job is corrected": (move_pickup, "bbaa"),
     "a zone bars the car": (bar_cars, "aa"),
     "a zone elsewhere": (lambda harness: bar_cars(harness, at(-3000)), "bbaa"),
@@ -86,7 +82,7 @@ def test_an_offer_is_accepted_if_it_still_works_and_else_withdrawn_at_no_cost(na
     assert plan(harness) == expected
     if "b" not in expected:
         (closed,) = (event.offer_answered for event in harness.log if event.offer_answered.offer_id == offer_id)
-        assert (closed.outcome, bool(closed.reason)) == (courier_pb.OFFER_OUTCOME_WITHDRAWN, True)
+        assert (closed.outcome, bool(closed.reason)) == (pb.OFFER_OUTCOME_WITHDRAWN, True)
         assert (harness.state("b"), "b" in {one.job_id for one in harness.market.snapshot().exclusions}) == (
             "QUEUED",
             False,
@@ -137,10 +133,10 @@ def test_a_pickup_beyond_the_capacity_is_refused_until_the_courier_has_unloaded(
 
 def test_an_early_pickup_is_refused_if_no_job_in_the_vehicle_could_then_go_on() -> None:
     harness = MarketHarness(sharing())
-    two = types_pb.Load(persons=2)
+    two = pb.Load(persons=2)
     harness.online()
     for job_id in "ab":
-        harness.place(job_id, load=two, stops=[stop(at(100), loaded=types_pb.Load(persons=1))], dropoff=at(200))
+        harness.place(job_id, load=two, stops=[stop(at(100), loaded=pb.Load(persons=1))], dropoff=at(200))
         harness.round()
         harness.answer(harness.job(job_id).offer_id)
     harness.progress("PICKED_UP", "a")
@@ -165,7 +161,7 @@ def test_an_offer_to_reserve_is_withdrawn_if_the_courier_can_no_longer_do_the_jo
     harness = reserving()
     happen(harness)
     (event,) = harness.answer(harness.job("b").reservation.offer_id)
-    assert event.reservation_answered.outcome == courier_pb.OFFER_OUTCOME_WITHDRAWN
+    assert event.reservation_answered.outcome == pb.OFFER_OUTCOME_WITHDRAWN
     assert event.reservation_answered.reason
     assert not queries.reserved_jobs(harness.market, "bo")
 

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from dispatcher.core.times import SECOND, duration, timestamp, timestamp_us
 from dispatcher.market import PositionDelta, queries
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from tests.support.kit import HERE, START, MarketHarness, stop
 from tests.support.market.offers import sharing
 from tests.support.rounds.oracle import Oracle
@@ -24,7 +24,7 @@ STOPS = st.lists(
 @given(STOPS, st.booleans())
 def test_a_round_expects_the_same_times_as_the_plan_of_the_courier(stops, picked_up) -> None:
     harness = MarketHarness(sharing())
-    harness.online(capacity=types_pb.Load(persons=4))
+    harness.online(capacity=pb.Load(persons=4))
     wanted = [
         stop(
             (HERE[0] + north, HERE[1] + east),

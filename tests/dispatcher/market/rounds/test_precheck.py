@@ -10,7 +10,7 @@ from dispatcher import policy
 from dispatcher.core.times import HOUR_US, SECOND, timestamp
 from dispatcher.market import PositionDelta, queries
 from dispatcher.market.engine.scheduler import Scheduler, SimulatedPositions
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from matching.solve.round import solve
 from tests.support.kit import MarketHarness, north
 
@@ -29,7 +29,7 @@ def test_every_offer_comes_as_early_as_if_all_rounds_were_solved(preset: str, se
     harness.wait(-harness.now % HOUR_US / SECOND - 400)
     market = harness.market
     harness.online("bo", north(chance.uniform(2000, 3000)))
-    harness.online("cy", north(chance.uniform(1200, 2000)), vehicle_type=types_pb.VEHICLE_TYPE_BICYCLE)
+    harness.online("cy", north(chance.uniform(1200, 2000)), vehicle_type=pb.VEHICLE_TYPE_BICYCLE)
 
     delta = PositionDelta.none()
     positions = SimulatedPositions(lambda: market, lambda _now: delta)
@@ -43,7 +43,7 @@ def test_every_offer_comes_as_early_as_if_all_rounds_were_solved(preset: str, se
         harness.wait(13)
         if step in (0, 40):
             ready_us = harness.now + chance.choice([1, 500] if step else [1]) * SECOND
-            harness.place(f"job-{step}", kind=types_pb.JOB_KIND_DELIVERY, pickup_after=timestamp(ready_us))
+            harness.place(f"job-{step}", kind=pb.JOB_KIND_DELIVERY, pickup_after=timestamp(ready_us))
         if chance.random() < 0.1:
             delta = PositionDelta.for_courier(queries.courier_number(market, "bo"), *north(chance.uniform(0, 6000)))
 

@@ -13,13 +13,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.times import timestamp
 from dispatcher.explain.policy_document import format_policy_document
 from dispatcher.market import Market, queries
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOnlineRequest, SetDestinationRequest
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.oversight_service_pb2 import SetBlockRequest, SetPolicyRequest
+from gig.v1 import pb
 from tests.sizes import costly
 from tests.support.kit import LatLng, place_at
 from tests.support.market.offers import CAR_PARK, TERMINAL, Airport, queues, why
@@ -31,12 +25,14 @@ CLIENT = "ann"
 
 
 def heads_elsewhere(harness: Airport, name: str) -> None:
-    harness.do(Command(SetDestinationRequest(courier_id=name, destination=place_at(SOUTH).position)))
+    harness.do(Command(pb.SetDestinationRequest(courier_id=name, destination=place_at(SOUTH).position)))
 
 
 def is_blocked(harness: Airport, name: str) -> None:
     harness.do(
-        Command(SetBlockRequest(client_id=CLIENT, courier_id=name, blocked=True, operator_id="olu", reason="asked for"))
+        Command(
+            pb.SetBlockRequest(client_id=CLIENT, courier_id=name, blocked=True, operator_id="olu", reason="asked for")
+        )
     )
 
 
@@ -53,10 +49,10 @@ HANDICAPS: dict[str, tuple[str, Callable[[Airport, str], None] | None]] = {
 LINES = st.lists(st.sampled_from(sorted(HANDICAPS)), min_size=1, max_size=5)
 
 
-def line_of(handicaps: list[str], chosen: policy_pb.Policy | None = None) -> tuple[Airport, list[str]]:
+def line_of(handicaps: list[str], chosen: pb.Policy | None = None) -> tuple[Airport, list[str]]:
     """Return a market with couriers in line in this order, each with a handicap, and their ids."""
     harness = Airport()
-    harness.do(Command(SetPolicyRequest(policy=chosen or patient(), operator_id="op")))
+    harness.do(Command(pb.SetPolicyRequest(policy=chosen or patient(), operator_id="op")))
     names = [f"courier-{number}" for number in range(len(handicaps))]
     for name, handicap in zip(names, handicaps, strict=True):
         _come(harness, name, CAR_PARK, handicap)
@@ -65,18 +61,18 @@ def line_of(handicaps: list[str], chosen: policy_pb.Policy | None = None) -> tup
 
 
 def _come(harness: Airport, name: str, at: LatLng, handicap: str) -> None:
-    vehicle = types_pb.VEHICLE_TYPE_BICYCLE if handicap == "vehicle" else types_pb.VEHICLE_TYPE_CAR
-    profile = courier_pb.CourierProfile(vehicle_type=vehicle)
-    online = courier_pb.GoOnline(profile=profile, position=place_at(at).position)
+    vehicle = pb.VEHICLE_TYPE_BICYCLE if handicap == "vehicle" else pb.VEHICLE_TYPE_CAR
+    profile = pb.CourierProfile(vehicle_type=vehicle)
+    online = pb.GoOnline(profile=profile, position=place_at(at).position)
     if handicap == "shift end":
         online.shift_end.CopyFrom(timestamp(harness.now + 30_000_000))
-    harness.do(Command(GoOnlineRequest(courier_id=name, online=online)))
+    harness.do(Command(pb.GoOnlineRequest(courier_id=name, online=online)))
     obstacle = HANDICAPS[handicap][1]
     if obstacle is not None:
         obstacle(harness, name)
 
 
-def patient(declines: int = 0) -> policy_pb.Policy:
+def patient(declines: int = 0) -> pb.Policy:
     chosen = queues(no_shows=3)
     chosen.queues.declines = declines
     chosen.offers.reoffer_after.seconds = 3_000
@@ -106,7 +102,7 @@ def offered_in_turn(harness: Airport, handicaps: dict[str, str], rounds: int) ->
 def test_the_first_in_line_who_can_take_the_job_gets_it_and_the_others_keep_their_places(handicaps) -> None:
     harness, names = line_of(handicaps)
     _come(harness, "passer-by", TERMINAL, "none")
-    harness.place("ride", CLIENT, pickup=TERMINAL, dropoff=NORTH, vehicle_types=[types_pb.VEHICLE_TYPE_CAR])
+    harness.place("ride", CLIENT, pickup=TERMINAL, dropoff=NORTH, vehicle_types=[pb.VEHICLE_TYPE_CAR])
     of = dict(zip(names, handicaps, strict=True))
     offered = offered_in_turn(harness, of, len(names) + 1)
     able = [name for name in names if of[name] in ("none", "declines")]
@@ -120,7 +116,7 @@ def test_the_first_in_line_who_can_take_the_job_gets_it_and_the_others_keep_thei
 @given(LINES)
 def test_each_courier_in_line_without_an_offer_gets_the_reason(handicaps) -> None:
     harness, names = line_of([*handicaps, "none", "none"])
-    harness.place("ride", CLIENT, pickup=TERMINAL, dropoff=NORTH, vehicle_types=[types_pb.VEHICLE_TYPE_CAR])
+    harness.place("ride", CLIENT, pickup=TERMINAL, dropoff=NORTH, vehicle_types=[pb.VEHICLE_TYPE_CAR])
     of = dict(zip(names, [*handicaps, "none", "none"], strict=True))
     taker = offered_in_turn(harness, of, len(names))[-1]
     for name in names:
@@ -131,16 +127,14 @@ def test_each_courier_in_line_without_an_offer_gets_the_reason(handicaps) -> Non
         expected = HANDICAPS[of[name]][0] or "QUEUE"
         if of[name] == "declines" and names.index(name) > names.index(taker):
             expected = "QUEUE"
-        assert offer_pb.EligibilityFilter.Name(last.gate) == f"ELIGIBILITY_FILTER_{expected}"
+        assert pb.EligibilityFilter.Name(last.gate) == f"ELIGIBILITY_FILTER_{expected}"
         assert last.verified
 
 
 @given(
     LINES,
     st.integers(1, 5),
-    st.dictionaries(
-        st.sampled_from([field.name for field in policy_pb.CostWeights.DESCRIPTOR.fields]), st.floats(0, 1000)
-    ),
+    st.dictionaries(st.sampled_from([field.name for field in pb.CostWeights.DESCRIPTOR.fields]), st.floats(0, 1000)),
     st.sampled_from(["plain", "shared"]),
 )
 def test_as_many_couriers_in_line_get_offers_as_there_are_jobs(handicaps, jobs, weights, name) -> None:
@@ -151,9 +145,7 @@ def test_as_many_couriers_in_line_get_offers_as_there_are_jobs(handicaps, jobs, 
         chosen.matching.sharing.CopyFrom(policy.load("shared").matching.sharing)
     harness, names = line_of(handicaps, policy.validate_policy(chosen))
     for number in range(jobs):
-        harness.place(
-            f"ride-{number}", CLIENT, pickup=TERMINAL, dropoff=NORTH, vehicle_types=[types_pb.VEHICLE_TYPE_CAR]
-        )
+        harness.place(f"ride-{number}", CLIENT, pickup=TERMINAL, dropoff=NORTH, vehicle_types=[pb.VEHICLE_TYPE_CAR])
     harness.round()
     offered = {offer.courier_id for offer in queries.offers(harness.market).values()}
     able = [name for name, handicap in zip(names, handicaps, strict=True) if handicap in ("none", "declines")]
@@ -165,7 +157,7 @@ def test_a_courier_who_could_take_two_jobs_does_not_overtake_others_in_line() ->
     chosen.matching.sharing.CopyFrom(policy.load("shared").matching.sharing)
     chosen.matching.weights.deadhead = 10.0
     harness = Airport()
-    harness.do(Command(SetPolicyRequest(policy=chosen, operator_id="op")))
+    harness.do(Command(pb.SetPolicyRequest(policy=chosen, operator_id="op")))
     for name, at in (("first", CAR_PARK), ("second", TERMINAL)):
         harness.online(name, at)
         harness.seen(**{name: 0})
@@ -178,7 +170,7 @@ def test_a_courier_who_could_take_two_jobs_does_not_overtake_others_in_line() ->
 @pytest.mark.parametrize(("limit", "line"), [(0, ["first", "second"]), (2, ["second", "first"])])
 def test_declining_costs_the_place_only_if_the_policy_says_so(limit, line) -> None:
     harness = Airport()
-    harness.do(Command(SetPolicyRequest(policy=patient(limit), operator_id="op")))
+    harness.do(Command(pb.SetPolicyRequest(policy=patient(limit), operator_id="op")))
     for name in ("first", "second"):
         harness.online(name, CAR_PARK)
         harness.seen(**{name: 0})
@@ -188,7 +180,7 @@ def test_declining_costs_the_place_only_if_the_policy_says_so(limit, line) -> No
         offer_id = harness.job(f"ride-{number}").offer_id
         assert harness.job(f"ride-{number}").courier_id == "first"
         harness.answer(offer_id, "first", accept=False)
-        harness.do(Command(CancelJobRequest(job_id=f"ride-{number}", client_id="ann")))
+        harness.do(Command(pb.CancelJobRequest(job_id=f"ride-{number}", client_id="ann")))
     assert harness.line() == ["first", "second"]
     assert harness.market.courier_view("first").queue.declines == 2
     assert Market.restore(harness.market.snapshot()).snapshot() == harness.market.snapshot()
@@ -200,7 +192,7 @@ def test_declining_costs_the_place_only_if_the_policy_says_so(limit, line) -> No
 
 def test_declining_a_job_outside_the_zone_does_not_count() -> None:
     harness = Airport()
-    harness.do(Command(SetPolicyRequest(policy=patient(1), operator_id="op")))
+    harness.do(Command(pb.SetPolicyRequest(policy=patient(1), operator_id="op")))
     harness.online("first", (40.09, -73.95))
     harness.seen(first=0)
     harness.place("ride", pickup=(40.11, -73.95), dropoff=NORTH)

@@ -8,9 +8,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.times import timestamp_us
 from dispatcher.market import Market, PositionDelta, queries
 from geo.units import to_e7
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import SetDestinationRequest
+from gig.v1 import pb
 from matching.edges import search
 from matching.solve.round import solve
 from tests.support.kit import MarketHarness
@@ -64,11 +62,11 @@ def test_only_couriers_who_moved_are_logged() -> None:
 
 def test_a_job_that_a_round_had_no_time_for_comes_first_in_the_next_round(monkeypatch) -> None:
     harness = MarketHarness()
-    away = types_pb.Position(latitude=40.70, longitude=-74.01)
+    away = pb.Position(latitude=40.70, longitude=-74.01)
     # More couriers than are compared: all nearer ones have a destination elsewhere.
     for index in range(60):
         harness.online(f"c{index}", (40.7501, -73.98))
-        harness.do(Command(SetDestinationRequest(courier_id=f"c{index}", destination=away)))
+        harness.do(Command(pb.SetDestinationRequest(courier_id=f"c{index}", destination=away)))
     harness.online("bo", (40.752, -73.98))
     harness.place("job")
 
@@ -77,8 +75,8 @@ def test_a_job_that_a_round_had_no_time_for_comes_first_in_the_next_round(monkey
         settled = harness.round()[0].round_settled
     assert list(settled.truncated_job_ids) == ["job"]
     assert {count.gate for count in settled.unmatched_gates} == {
-        offer_pb.ELIGIBILITY_FILTER_DESTINATION,
-        offer_pb.ELIGIBILITY_FILTER_TRUNCATED,
+        pb.ELIGIBILITY_FILTER_DESTINATION,
+        pb.ELIGIBILITY_FILTER_TRUNCATED,
     }
 
     kept = Market.restore(harness.market.snapshot())

@@ -11,8 +11,7 @@ from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.no_offer import Reruns
 from dispatcher.explain.timeline.entries import build_timeline_entry
 from dispatcher.market import Market, PositionDelta, queries
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1 import pb
 from matching.solve.round import solve
 from tests.support.floors import shift_floor
 from tests.support.kit import START, MarketHarness, north
@@ -26,7 +25,7 @@ def with_orders(ready_in_s: int) -> MarketHarness:
     for job_id, metres in ("first", 100), ("second", 150):
         ready = timestamp(START + ready_in_s * SECOND)
         places = {"pickup": north(metres), "dropoff": north(3_000)}
-        harness.place(job_id, job_id, kind=types_pb.JOB_KIND_DELIVERY, pickup_after=ready, **places)
+        harness.place(job_id, job_id, kind=pb.JOB_KIND_DELIVERY, pickup_after=ready, **places)
     return harness
 
 
@@ -50,9 +49,7 @@ def test_every_round_of_a_day_gives_the_same_offers_and_plan_across_snapshots_an
     for minute in range(0, 12, 2):
         ready = timestamp(harness.now + 420 * SECOND)
         places = {"pickup": north(100 * minute, 300), "dropoff": north(2_000, -200 * minute)}
-        harness.place(
-            f"job-{minute}", f"client-{minute}", kind=types_pb.JOB_KIND_DELIVERY, pickup_after=ready, **places
-        )
+        harness.place(f"job-{minute}", f"client-{minute}", kind=pb.JOB_KIND_DELIVERY, pickup_after=ready, **places)
         harness.round()
         for offer in list(queries.offers(harness.market).values()):
             harness.answer(offer.offer_id, offer.courier_id)
@@ -84,7 +81,7 @@ def test_couriers_and_operator_but_no_client_learn_that_a_job_is_planned(solver:
     harness = MarketHarness(chosen)
     harness.online()
     harness.online("far", north(-4_000))
-    harness.place(kind=types_pb.JOB_KIND_DELIVERY, pickup_after=timestamp(START + 600 * SECOND))
+    harness.place(kind=pb.JOB_KIND_DELIVERY, pickup_after=timestamp(START + 600 * SECOND))
     first, second = (build_timeline_entry(harness.round()[0], Narrator(harness.market)) for _ in range(2))
     assert (first.job_ids, second.job_ids) == (["job"], [])
     assert first.sentence.startswith("A courier was lined up")
@@ -95,11 +92,11 @@ def test_couriers_and_operator_but_no_client_learn_that_a_job_is_planned(solver:
     asked = "job", PositionDelta.none(), harness.now
     assert harness.market.explain_wait(*asked, for_client=False).sentence.startswith("A courier is lined up")
     assert harness.market.explain_wait(*asked, for_client=True).sentence == "2 of 2 couriers can take this job."
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     assert "planned" not in harness.market.explain_wait(*asked).sentence
 
 
-@pytest.mark.parametrize("kind", [types_pb.JOB_KIND_DELIVERY, types_pb.JOB_KIND_RIDE])
+@pytest.mark.parametrize("kind", [pb.JOB_KIND_DELIVERY, pb.JOB_KIND_RIDE])
 def test_a_job_does_not_wait_for_ever_for_a_courier_who_makes_no_progress(kind: int) -> None:
     harness = MarketHarness(policy.load("delivery"))
     harness.online()
@@ -110,7 +107,7 @@ def test_a_job_does_not_wait_for_ever_for_a_courier_who_makes_no_progress(kind: 
     harness.progress("PICKED_UP", "aboard")
     harness.online("far", north(7_000))
     places = {"pickup": north(2_000), "dropoff": north(2_500)}
-    harness.place(kind=types_pb.JOB_KIND_DELIVERY, pickup_after=timestamp(START + SECOND), **places)
+    harness.place(kind=pb.JOB_KIND_DELIVERY, pickup_after=timestamp(START + SECOND), **places)
     assert list(harness.round()[0].round_settled.planned_job_ids) == ["job"]
     harness.wait(1_860)
     harness.round()
@@ -147,7 +144,7 @@ def test_driving_to_a_pickup_costs_more_unless_a_floor_pays_for_the_time() -> No
         chosen.matching.weights.unpaid_driving = 0.5
         harness = MarketHarness(chosen)
         harness.online()
-        harness.place(kind=types_pb.JOB_KIND_DELIVERY, pickup=north(2_000), pickup_after=timestamp(START))
+        harness.place(kind=pb.JOB_KIND_DELIVERY, pickup=north(2_000), pickup_after=timestamp(START))
         harness.round()
         (offer,) = queries.offers(harness.market).values()
         return next(term.cost for term in offer.reason.terms if term.name == "deadhead")

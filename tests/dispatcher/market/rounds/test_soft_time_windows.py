@@ -10,13 +10,12 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import queries
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from tests.support.kit import START, MarketHarness, north, stop
 from tests.support.market.changes import accept, quote
 
-DELIVERY = types_pb.JOB_KIND_DELIVERY
-RIDE = types_pb.JOB_KIND_RIDE
+DELIVERY = pb.JOB_KIND_DELIVERY
+RIDE = pb.JOB_KIND_RIDE
 WINDOWS = ("pickup", "between", "dropoff")
 DAY_S = 86_400
 
@@ -36,7 +35,7 @@ def test_a_delivery_that_can_no_longer_be_on_time_gets_a_courier_in_every_preset
     harness.wait(DAY_S)
     harness = MarketHarness.after(harness.log)
     harness.now = START + DAY_S * SECOND
-    harness.online(capacity=types_pb.Load(parcels=1))
+    harness.online(capacity=pb.Load(parcels=1))
     harness.round()
     harness.answer(harness.job().offer_id)
     assert harness.state() == "ASSIGNED"
@@ -104,7 +103,7 @@ def test_a_job_that_is_late_does_not_lose_its_courier_to_a_new_one() -> None:
     harness.place(kind=DELIVERY, **window("dropoff", 900, hard=False))
     harness.wait(7_200)
     harness.place("new", "eve", kind=DELIVERY)
-    harness.online(capacity=types_pb.Load(parcels=1))
+    harness.online(capacity=pb.Load(parcels=1))
     harness.round()
     assert harness.state() == "OFFERED"
 
@@ -118,7 +117,7 @@ def test_a_hard_window_needs_an_end() -> None:
 def test_a_change_keeps_a_window_hard_unless_it_says_otherwise(sent: dict[str, bool], is_hard: bool) -> None:
     harness = MarketHarness()
     harness.place(**window("dropoff", 900, hard=True))
-    later = job_service_pb.Dropoff(before=timestamp(START + 1_800 * SECOND), **sent)
+    later = pb.Dropoff(before=timestamp(START + 1_800 * SECOND), **sent)
     assert accept(harness, quote(harness, to=later)).stops[-1].hard_window is is_hard
 
 

@@ -10,8 +10,7 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import HOUR_US, SECOND, timestamp, timestamp_us
 from dispatcher.market import PositionDelta, queries
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import QuoteJobRequest
+from gig.v1 import pb
 from tests.sizes import costly
 from tests.support.kit import MarketHarness, north, spec
 from tests.support.market.operations import AGREED, assign
@@ -26,7 +25,7 @@ FLEETS = st.lists(st.tuples(PERSONS, PLACES, st.none() | DESTINATIONS), max_size
 def start(fleet: list) -> MarketHarness:
     harness = MarketHarness(policy.load("rides"))
     for index, (seats, at, destination) in enumerate(fleet):
-        harness.online(f"car{index}", at, capacity=types_pb.Load(persons=seats))
+        harness.online(f"car{index}", at, capacity=pb.Load(persons=seats))
         if destination:
             harness.place(f"ride{index}", f"rider{index}", pickup=at, dropoff=destination)
             assign(harness, f"ride{index}", courier_id=f"car{index}", mode=AGREED)
@@ -34,7 +33,7 @@ def start(fleet: list) -> MarketHarness:
 
 
 def quote_pickup_us(harness: MarketHarness, **order: object) -> int | None:
-    harness.do(Command(QuoteJobRequest(client_id="ann", spec=spec(**order)), item_id="quote"))
+    harness.do(Command(pb.QuoteJobRequest(client_id="ann", spec=spec(**order)), item_id="quote"))
     return queries.first_pickup_us(harness.market, "quote", PositionDelta.none(), frozenset(), harness.now)
 
 
@@ -80,10 +79,10 @@ def test_a_waiting_ride_is_served_before_the_quoted_one(is_offered) -> None:
     assert quoted_us == pytest.approx(assign_pickup_us(harness, "car0"), abs=2 * SECOND)
 
 
-@pytest.mark.parametrize("goods", [types_pb.GOODS_MEAL, types_pb.GOODS_EXPRESS])
+@pytest.mark.parametrize("goods", [pb.GOODS_MEAL, pb.GOODS_EXPRESS])
 def test_a_courier_who_can_pool_the_job_need_not_finish_first(goods) -> None:
     harness = MarketHarness(policy.load("delivery"))
-    order = {"kind": types_pb.JOB_KIND_DELIVERY, "goods": goods, "dropoff": north(5000)}
+    order = {"kind": pb.JOB_KIND_DELIVERY, "goods": goods, "dropoff": north(5000)}
     harness.online()
     harness.place(**order)
     assign(harness, mode=AGREED)

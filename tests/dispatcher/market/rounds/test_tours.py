@@ -15,37 +15,34 @@ from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.market import queries
 from dispatcher.market.job_model.stops import DROPOFF, PARCEL, PICKUP, to_point, to_stop_key
 from geo.travel.models import scalar_great_circle_m
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOnlineRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1 import pb
 from tests.sizes import costly
 from tests.support.kit import HERE, LatLng, MarketHarness, north, place_at
 from tests.support.logs import violations
 
-MEAL = types_pb.GOODS_MEAL
-EXPRESS = types_pb.GOODS_EXPRESS
+MEAL = pb.GOODS_MEAL
+EXPRESS = pb.GOODS_EXPRESS
 DOORS = st.builds(north, st.integers(-2000, 2000), st.integers(-2000, 2000))
 
 
 def market(*capacities: int) -> MarketHarness:
     harness = MarketHarness(policy.load("parcels"))
     for name, parcels in zip(("bo", "cy", "dee"), capacities, strict=False):
-        harness.online(name, capacity=types_pb.Load(parcels=parcels), skills=[name])
+        harness.online(name, capacity=pb.Load(parcels=parcels), skills=[name])
     return harness
 
 
 def order(harness: MarketHarness, door: LatLng, due_s: int = 4 * 3600, **more: object) -> str:
     job_id = f"job-{len(harness.log)}"
     due = timestamp(harness.now + due_s * SECOND) if due_s else None
-    return harness.place(job_id, kind=types_pb.JOB_KIND_DELIVERY, dropoff=door, dropoff_before=due, **more).job_id
+    return harness.place(job_id, kind=pb.JOB_KIND_DELIVERY, dropoff=door, dropoff_before=due, **more).job_id
 
 
 def circle(count: int) -> list[LatLng]:
     return [north(1000 * cos(tau * n / count) - 1000, 1000 * sin(tau * n / count)) for n in range(count)]
 
 
-def offers_after(harness: MarketHarness, seconds: float) -> list[offer_pb.Offer]:
+def offers_after(harness: MarketHarness, seconds: float) -> list[pb.Offer]:
     harness.wait(seconds)
     harness.round()
     return list(queries.offers(harness.market).values())
@@ -59,7 +56,7 @@ def test_forty_parcels_are_one_offer_with_one_visit_to_the_shop_and_a_meal_can_i
     assert tour.pay.minor_units == sum(harness.job(job_id).pay.total.minor_units for job_id in parcels)
     assert tour.tour_distance_metres == pytest.approx(1.2 * 1000 * tau * 39 / 40, rel=0.01)
     harness.do(
-        Command(SetPolicyRequest(operator_id="olu", policy=policy.load("parcels")))
+        Command(pb.SetPolicyRequest(operator_id="olu", policy=policy.load("parcels")))
     )  # the offer is checked again
     harness.answer(tour.offer_id)
     assert all(
@@ -192,11 +189,11 @@ def test_a_late_or_urgent_parcel_does_not_wait_for_parcels_that_are_not_ready(du
 def test_the_last_tour_of_a_shift_prefers_parcels_for_today_to_nearer_ones_for_tomorrow() -> None:
     harness = market()
     online = {
-        "profile": {"vehicle_type": types_pb.VEHICLE_TYPE_CARGO_BIKE},
+        "profile": {"vehicle_type": pb.VEHICLE_TYPE_CARGO_BIKE},
         "position": place_at(HERE).position,
         "shift_end": timestamp(harness.now + 1200 * SECOND),
     }
-    harness.do(Command(GoOnlineRequest(courier_id="bo", online=online)))
+    harness.do(Command(pb.GoOnlineRequest(courier_id="bo", online=online)))
     today = {order(harness, north(2000 + number)) for number in range(3)}
     for number in range(5):
         order(harness, north(-500 - number), 24 * 3600)
@@ -232,7 +229,7 @@ def test_parcels_that_would_be_late_after_a_less_urgent_tour_interrupt_it() -> N
 def test_a_tour_goes_on_after_nobody_was_at_a_door(follow_up: str) -> None:
     text = f'extends = "parcels"\n[jobs.nobody_there]\nfollow_up = "FOLLOW_UP_KIND_{follow_up}"'
     harness = MarketHarness(policy.parse(text, "test"))
-    harness.online(vehicle_type=types_pb.VEHICLE_TYPE_CARGO_BIKE)
+    harness.online(vehicle_type=pb.VEHICLE_TYPE_CARGO_BIKE)
     missed, *others = start_tour(harness)
     harness.progress("ARRIVED_AT_DROPOFF", missed)
     harness.wait(900)

@@ -7,14 +7,14 @@ from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core.errors import PolicyError
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness
 
-WEIGHTS = [field.name for field in policy_pb.CostWeights.DESCRIPTOR.fields]
+WEIGHTS = [field.name for field in pb.CostWeights.DESCRIPTOR.fields]
 NEAR = (40.751, -73.981)
 
 
-def weighted(name: str = "plain", **weights: float) -> policy_pb.Policy:
+def weighted(name: str = "plain", **weights: float) -> pb.Policy:
     """Return the preset with these weights. Jobs expire only after a week."""
     chosen = policy.load(name)
     chosen.jobs.max_wait.seconds = 7 * 86_400

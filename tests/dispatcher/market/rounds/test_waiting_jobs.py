@@ -8,8 +8,7 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
 from dispatcher.market.engine.scheduler import Scheduler, SimulatedPositions
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from matching.solve.round import solve
 from tests.sizes import full_only
 from tests.support.kit import MarketHarness, spec
@@ -21,7 +20,7 @@ MIN_WAIT_S = 1
 class Clockwork:
     """A market that runs by itself: what is due happens, and a round begins with each batch window."""
 
-    def __init__(self, chosen: policy_pb.Policy) -> None:
+    def __init__(self, chosen: pb.Policy) -> None:
         self.harness = MarketHarness(chosen)
         self._positions = SimulatedPositions(lambda: self.harness.market)
         self._scheduler = Scheduler(self.harness.market, self.harness.now)
@@ -74,7 +73,7 @@ def test_a_scheduled_job_does_not_expire_before_its_pickup_time(lead_s: int, max
     market = Clockwork(policy.validate_policy(chosen))
     ahead_s = 3000
     wanted = spec(pickup_after={"seconds": market.harness.now // SECOND + ahead_s})
-    market.harness.do(Command(PlaceJobRequest(client_id="ann", spec=wanted), item_id="job"))
+    market.harness.do(Command(pb.PlaceJobRequest(client_id="ann", spec=wanted), item_id="job"))
     market.run(ahead_s - 60)
     assert market.harness.state() in ("SCHEDULED", "QUEUED")
     # The only courier comes a minute before the pickup time.

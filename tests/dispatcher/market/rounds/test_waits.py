@@ -8,8 +8,7 @@ from dispatcher import policy
 from dispatcher.core.errors import WrongState
 from dispatcher.explain.wording import CATALOGUE
 from dispatcher.market import PositionDelta
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness
 from tests.support.translations import check_translated
 
@@ -30,11 +29,11 @@ def crowd() -> MarketHarness:
         (
             "cyclist",
             HERE,
-            {"vehicle_type": types_pb.VEHICLE_TYPE_BICYCLE, "capacity": types_pb.Load(persons=1), "skills": ["gold"]},
+            {"vehicle_type": pb.VEHICLE_TYPE_BICYCLE, "capacity": pb.Load(persons=1), "skills": ["gold"]},
         ),
     ):
         harness.online(name, at, **more)
-    harness.place("job", vehicle_types=[types_pb.VEHICLE_TYPE_CAR], skills=["gold"])
+    harness.place("job", vehicle_types=[pb.VEHICLE_TYPE_CAR], skills=["gold"])
     return harness
 
 
@@ -43,9 +42,9 @@ def test_each_filter_counts_the_couriers_that_it_removes() -> None:
     assert (found.couriers_considered, found.couriers_eligible) == (4, 0)
     counts = {count.gate: count.removed for count in found.gates}
     assert counts == {
-        offer_pb.ELIGIBILITY_FILTER_REACH: 2,
-        offer_pb.ELIGIBILITY_FILTER_VEHICLE: 1,
-        offer_pb.ELIGIBILITY_FILTER_SKILLS: 1,
+        pb.ELIGIBILITY_FILTER_REACH: 2,
+        pb.ELIGIBILITY_FILTER_VEHICLE: 1,
+        pb.ELIGIBILITY_FILTER_SKILLS: 1,
     }
     assert found.sentence.startswith("No courier can take this job. Ruled out: 2 ")
 

@@ -12,27 +12,22 @@ from dispatcher.core.errors import WrongState
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.privacy import copy_offer_for_courier
 from dispatcher.market import Market, PositionDelta, queries
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.operations_service_pb2 import Assignment
+from gig.v1 import pb
 from matching.solve.round import solve
 from tests.support.kit import HERE, MarketHarness, intervention
 from tests.support.logs import violations
 from tests.support.market.agreement import check_records_agree
 from tests.support.market.offers import COURIERS, offered, waves_of
 
-TAKEN = courier_pb.OFFER_OUTCOME_TAKEN
+TAKEN = pb.OFFER_OUTCOME_TAKEN
 BY_OPERATOR = {"operator_id": "olu", "reason": "asked by the client"}
 
 
-def offers_by_courier(harness: MarketHarness) -> dict[str, offer_pb.Offer]:
+def offers_by_courier(harness: MarketHarness) -> dict[str, pb.Offer]:
     return {offer.courier_id: offer for offer in queries.offers(harness.market).values()}
 
 
-def answers(events: list[events_pb.Event]) -> list[tuple[str, int]]:
+def answers(events: list[pb.Event]) -> list[tuple[str, int]]:
     found = (event.offer_answered for event in events if event.HasField("offer_answered"))
     return [(answer.courier_id, answer.outcome) for answer in found]
 
@@ -54,7 +49,7 @@ def test_the_first_acceptance_wins_and_the_others_learn_it_at_once() -> None:
     harness = offered()
     offers = offers_by_courier(harness)
     events = harness.answer(offers["cy"].offer_id, "cy")
-    assert answers(events) == [("cy", courier_pb.OFFER_OUTCOME_ACCEPTED), ("bo", TAKEN), ("di", TAKEN)]
+    assert answers(events) == [("cy", pb.OFFER_OUTCOME_ACCEPTED), ("bo", TAKEN), ("di", TAKEN)]
     assert (harness.state(), harness.job().courier_id, harness.job().offer_id) == (
         "ASSIGNED",
         "cy",
@@ -71,7 +66,7 @@ def test_a_log_with_two_winners_breaks_an_invariant() -> None:
     harness.answer(offers_by_courier(harness)["cy"].offer_id, "cy")
     second = harness.log[-1].offer_answered
     assert second.outcome == TAKEN
-    second.outcome = courier_pb.OFFER_OUTCOME_ACCEPTED
+    second.outcome = pb.OFFER_OUTCOME_ACCEPTED
     assert violations(harness.log) == [f"event {len(harness.log)} (offer_answered): job job has no open offer"]
 
 
@@ -99,8 +94,8 @@ def test_a_job_waits_for_the_others_if_one_courier_declines() -> None:
 
 def test_all_offers_are_withdrawn_when_the_client_cancels() -> None:
     harness = offered()
-    events = harness.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
-    assert answers(events) == [(name, courier_pb.OFFER_OUTCOME_WITHDRAWN) for name in ("bo", "cy", "di")]
+    events = harness.do(Command(pb.CancelJobRequest(job_id="job", client_id="ann")))
+    assert answers(events) == [(name, pb.OFFER_OUTCOME_WITHDRAWN) for name in ("bo", "cy", "di")]
     assert harness.state() == "CANCELLED"
     check_records_agree(harness.market)
     assert violations(harness.log) == []
@@ -108,7 +103,7 @@ def test_all_offers_are_withdrawn_when_the_client_cancels() -> None:
 
 def test_an_operator_can_give_a_job_of_a_wave_to_one_courier() -> None:
     harness = offered()
-    chosen = Assignment(courier_id="di", mode=transparency_pb.ASSIGNMENT_MODE_AGREED, evidence="on the phone")
+    chosen = pb.Assignment(courier_id="di", mode=pb.ASSIGNMENT_MODE_AGREED, evidence="on the phone")
     harness.do(intervention("assign_job", "job", assignment=chosen, **BY_OPERATOR))
     assert (harness.state(), harness.job().courier_id) == ("ASSIGNED", "di")
     assert offers_by_courier(harness) == {}
@@ -166,7 +161,7 @@ def test_a_job_that_a_courier_accepts_during_the_round_gets_no_wave() -> None:
         harness.online(courier_id)
     harness.place()
     opened = harness.market.open_round(PositionDelta.none(), harness.now)
-    harness.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
+    harness.do(Command(pb.CancelJobRequest(job_id="job", client_id="ann")))
     events = harness.take(harness.market.settle(opened, solve(opened.problem), harness.now))
     assert [event.WhichOneof("body") for event in events] == ["round_settled"]
 

@@ -14,8 +14,7 @@ from hypothesis import strategies as st
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market.series.recurrence import Pickups
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import series_pb2 as series_pb
+from gig.v1 import pb
 
 ZONES = ("Europe/Paris", "America/New_York", "Australia/Lord_Howe", "Asia/Kolkata", "UTC")
 PARIS = ZoneInfo("Europe/Paris")
@@ -24,8 +23,8 @@ DAYS = ("MO", "TU", "WE", "TH", "FR", "SA", "SU")
 
 def pickups(rule: str, first: datetime) -> Pickups:
     """Return the pickups of a series. ``first``: a local time with its zone."""
-    spec = job_pb.JobSpec(pickup_after=timestamp(us(first)))
-    return Pickups(spec, series_pb.Recurrence(rule=rule, time_zone=str(first.tzinfo)))
+    spec = pb.JobSpec(pickup_after=timestamp(us(first)))
+    return Pickups(spec, pb.Recurrence(rule=rule, time_zone=str(first.tzinfo)))
 
 
 def us(moment: datetime) -> int:
@@ -134,18 +133,18 @@ def test_the_first_pickup_can_be_in_the_repeated_hour() -> None:
 
 @pytest.mark.parametrize("day", [datetime(2027, 3, 27), datetime(2027, 3, 28), datetime(2027, 10, 30)])
 def test_the_windows_of_all_stops_keep_their_length_when_the_clocks_change(day: datetime) -> None:
-    def job(at_us: int) -> job_pb.JobSpec:
+    def job(at_us: int) -> pb.JobSpec:
         times = [timestamp(at_us + minutes * 60 * SECOND) for minutes in (0, 20, 30, 50, 70, 400)]
-        return job_pb.JobSpec(
+        return pb.JobSpec(
             pickup_after=times[0],
             pickup_before=times[1],
-            stops=[job_pb.Stop(after=times[2], before=times[3])],
+            stops=[pb.Stop(after=times[2], before=times[3])],
             dropoff_after=times[4],
             dropoff_before=times[5],
         )
 
     first_us = us(day.replace(hour=1, minute=50, tzinfo=PARIS))
-    found = Pickups(job(first_us), series_pb.Recurrence(rule="FREQ=DAILY", time_zone="Europe/Paris"))
+    found = Pickups(job(first_us), pb.Recurrence(rule="FREQ=DAILY", time_zone="Europe/Paris"))
     for at_us in islice(found.iter_since(0), 3):
         assert found.build_job(at_us) == job(at_us)
 
@@ -179,4 +178,4 @@ def test_a_bad_rule_gets_an_error_that_says_what_to_change(rule: str, message: s
 
 def test_an_unknown_time_zone_gets_an_error() -> None:
     with pytest.raises(InvalidField, match=r"recurrence\.time_zone: must be an IANA time zone"):
-        Pickups(job_pb.JobSpec(), series_pb.Recurrence(rule="FREQ=DAILY", time_zone="Paris"))
+        Pickups(pb.JobSpec(), pb.Recurrence(rule="FREQ=DAILY", time_zone="Paris"))

@@ -23,12 +23,7 @@ from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.timeline.entries import build_timeline_entry
 from dispatcher.log.privacy.erasure import redact
 from dispatcher.market import Market, queries
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import series_pb2 as series_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.oversight_service_pb2 import OpenReviewRequest, SetPolicyRequest, SetZonesRequest
-from gig.v1.series_pb2 import ChangeSeriesRequest, CreateSeriesRequest, EndSeriesRequest, SkipSeriesDateRequest
+from gig.v1 import pb
 from tests.dispatcher.market.reviews.helpers import RESTRICTED, decide
 from tests.support.kit import HERE, START, THERE, MarketHarness, spec, stop
 from tests.support.logs import violations
@@ -39,7 +34,7 @@ DAY = 86_400
 WEEKDAYS = "FREQ=WEEKLY;BYDAY=MO,TU,WE,TH,FR"
 
 
-def series(harness: MarketHarness) -> series_pb.JobSeries:
+def series(harness: MarketHarness) -> pb.JobSeries:
     found = queries.find_series(harness.market, "run")
     assert found is not None
     return found
@@ -73,7 +68,7 @@ def test_each_job_has_the_price_of_the_moment_in_which_it_is_placed() -> None:
     dearer = policy.load("plain")
     dearer.fares[0].minimum = 5000
     dearer.ClearField("notice_period")
-    harness.do(Command(SetPolicyRequest(policy=dearer, operator_id="olu")))
+    harness.do(Command(pb.SetPolicyRequest(policy=dearer, operator_id="olu")))
     harness.wait(DAY)
     first, second = jobs(harness)
     assert first.fare.total.minor_units < second.fare.total.minor_units == 5000
@@ -82,7 +77,7 @@ def test_each_job_has_the_price_of_the_moment_in_which_it_is_placed() -> None:
 def test_a_job_of_a_series_can_be_cancelled_alone() -> None:
     harness = created("FREQ=DAILY")
     harness.wait(0)
-    harness.do(Command(CancelJobRequest(job_id=jobs(harness)[0].job_id, client_id="ann")))
+    harness.do(Command(pb.CancelJobRequest(job_id=jobs(harness)[0].job_id, client_id="ann")))
     harness.wait(DAY / 2)
     assert harness.state(jobs(harness)[0].job_id) == "CANCELLED"
     harness.wait(DAY / 2)
@@ -94,7 +89,7 @@ def test_the_windows_of_all_stops_move_with_the_date() -> None:
     harness = created(
         "FREQ=WEEKLY;BYDAY=FR",
         "2023-11-17T20:00",
-        kind=types_pb.JOB_KIND_DELIVERY,
+        kind=pb.JOB_KIND_DELIVERY,
         stops=[
             stop((40.752, -73.98), before=timestamp(at("2023-11-17T21:00"))),
             stop((40.754, -73.98), after=timestamp(at("2023-11-17T21:30"))),
@@ -130,21 +125,21 @@ def test_a_market_that_was_down_places_no_jobs_for_the_past() -> None:
 def test_a_job_that_cannot_be_placed_is_reported_and_the_series_continues() -> None:
     harness = created("FREQ=DAILY")
     closed = collection(square(-73.99, 40.74, 0.02, name="market square", rule="no_pickup"))
-    harness.do(Command(SetZonesRequest(geojson=closed, operator_id="olu")))
+    harness.do(Command(pb.SetZonesRequest(geojson=closed, operator_id="olu")))
     events = harness.wait(0)
     (missed,) = series(harness).missed
     assert "market square" in missed.reason
     entry = build_timeline_entry(events[0], Narrator(harness.market))
     assert list(entry.job_ids) == ["run"]
     assert entry.sentence.startswith("The job for 2023-11-15 12:45:00 UTC couldn't be created. Reason: ")
-    harness.do(Command(SetZonesRequest(geojson="", operator_id="olu")))
+    harness.do(Command(pb.SetZonesRequest(geojson="", operator_id="olu")))
     harness.wait(DAY)
     assert pickups(harness) == ["Thu 11-16 07:45"]
 
 
 def test_a_restricted_client_gets_no_jobs_but_keeps_the_series() -> None:
     harness = created("FREQ=DAILY", "2023-11-20T08:00")
-    harness.do(Command(OpenReviewRequest(operator_id="olu", subject_id="ann", statement="three unpaid rides")))
+    harness.do(Command(pb.OpenReviewRequest(operator_id="olu", subject_id="ann", statement="three unpaid rides")))
     decide(harness, next(iter(queries.reviews(harness.market))), level=RESTRICTED)
     harness.wait(5.2 * DAY)
     assert jobs(harness) == []
@@ -154,13 +149,13 @@ def test_a_restricted_client_gets_no_jobs_but_keeps_the_series() -> None:
 
 def test_a_skipped_date_has_no_job() -> None:
     harness = created("FREQ=DAILY", skipped=["2023-11-16"])
-    harness.do(Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date="2023-11-17")))
+    harness.do(Command(pb.SkipSeriesDateRequest(series_id="run", client_id="ann", date="2023-11-17")))
     assert upcoming(harness)[:2] == ["Wed 11-15 07:45", "Sat 11-18 07:45"]
     harness.wait(0)
     with pytest.raises(WrongState, match="cancel the job if it has already been placed"):
-        harness.do(Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date="2023-11-15")))
+        harness.do(Command(pb.SkipSeriesDateRequest(series_id="run", client_id="ann", date="2023-11-15")))
     with pytest.raises(InvalidField, match="date: must be a date"):
-        harness.do(Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date="2023-02-30")))
+        harness.do(Command(pb.SkipSeriesDateRequest(series_id="run", client_id="ann", date="2023-02-30")))
 
 
 @given(st.dates(date(1, 1, 2), date(9999, 12, 30)), st.sampled_from(["skip", "skipped", "first", "until"]))
@@ -181,11 +176,11 @@ def test_no_date_in_a_call_makes_the_market_expand_more_than_a_year_of_a_rule(da
         "first": repeated(rule, f"{day}T07:45"),
         "until": repeated(f"{rule};UNTIL={str(day).replace('-', '')}T000000Z"),
     }.get(where)
-    calls: list[Command] = [Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date=str(day)))]
+    calls: list[Command] = [Command(pb.SkipSeriesDateRequest(series_id="run", client_id="ann", date=str(day)))]
     if fields is not None:
         calls = [
-            Command(CreateSeriesRequest(**fields), item_id="other"),
-            Command(ChangeSeriesRequest(series_id="run", **fields)),
+            Command(pb.CreateSeriesRequest(**fields), item_id="other"),
+            Command(pb.ChangeSeriesRequest(series_id="run", **fields)),
         ]
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(rrule, "_iter", counted)
@@ -218,9 +213,9 @@ def test_skipped_dates_count_in_the_time_zone_of_the_series() -> None:
 
 def test_a_date_can_be_skipped_at_most_366_days_ahead() -> None:
     harness = created("FREQ=DAILY")
-    harness.do(Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date="2024-11-14")))
+    harness.do(Command(pb.SkipSeriesDateRequest(series_id="run", client_id="ann", date="2024-11-14")))
     with pytest.raises(InvalidField, match="date: must be within 366 days: 2024-11-14 at the latest"):
-        harness.do(Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date="2024-11-15")))
+        harness.do(Command(pb.SkipSeriesDateRequest(series_id="run", client_id="ann", date="2024-11-15")))
     with pytest.raises(InvalidField, match=r"recurrence.skipped_dates\[0\]: must be within 366 days"):
         created("FREQ=DAILY", skipped=["2024-11-15"])
 
@@ -231,7 +226,7 @@ def test_a_changed_time_gives_no_second_job_on_a_date_with_a_placed_one(hour: in
     harness.wait(0)
     for minute in ("00", "30"):
         harness.do(
-            Command(ChangeSeriesRequest(series_id="run", **repeated("FREQ=DAILY", f"2023-11-15T0{hour}:{minute}")))
+            Command(pb.ChangeSeriesRequest(series_id="run", **repeated("FREQ=DAILY", f"2023-11-15T0{hour}:{minute}")))
         )
         assert upcoming(harness)[0] == f"Thu 11-16 0{hour}:{minute}"
 
@@ -240,7 +235,7 @@ def test_a_change_keeps_the_later_pickups_of_a_date() -> None:
     harness = created("FREQ=DAILY;BYHOUR=7,20")
     harness.wait(0)
     assert pickups(harness) == ["Wed 11-15 07:45"]
-    harness.do(Command(ChangeSeriesRequest(series_id="run", **repeated("FREQ=DAILY;BYHOUR=8,21"))))
+    harness.do(Command(pb.ChangeSeriesRequest(series_id="run", **repeated("FREQ=DAILY;BYHOUR=8,21"))))
     assert upcoming(harness)[0] == "Wed 11-15 21:45"
 
 
@@ -251,9 +246,9 @@ def test_a_series_ends_after_its_last_job_or_when_its_client_ends_it() -> None:
     assert len(jobs(harness)) == 2
     assert series(harness).HasField("end_time")
     with pytest.raises(WrongState, match="has ended"):
-        harness.do(Command(EndSeriesRequest(series_id="run", client_id="ann")))
-    harness.do(Command(CreateSeriesRequest(**repeated("FREQ=DAILY", "2023-11-20T08:00")), item_id="more"))
-    harness.do(Command(EndSeriesRequest(series_id="more", client_id="ann")))
+        harness.do(Command(pb.EndSeriesRequest(series_id="run", client_id="ann")))
+    harness.do(Command(pb.CreateSeriesRequest(**repeated("FREQ=DAILY", "2023-11-20T08:00")), item_id="more"))
+    harness.do(Command(pb.EndSeriesRequest(series_id="more", client_id="ann")))
     harness.wait(30 * DAY)
     assert len(jobs(harness)) == 2
     assert queries.client_series(harness.market, "ann") == []
@@ -262,17 +257,17 @@ def test_a_series_ends_after_its_last_job_or_when_its_client_ends_it() -> None:
 def test_only_its_client_can_change_a_series() -> None:
     harness = created("FREQ=DAILY")
     with pytest.raises(NotYours):
-        harness.do(Command(EndSeriesRequest(series_id="run", client_id="eve")))
+        harness.do(Command(pb.EndSeriesRequest(series_id="run", client_id="eve")))
     with pytest.raises(NotFound):
-        harness.do(Command(EndSeriesRequest(series_id="walk", client_id="ann")))
+        harness.do(Command(pb.EndSeriesRequest(series_id="walk", client_id="ann")))
 
 
 def test_a_client_has_a_limited_number_of_series() -> None:
     harness = MarketHarness()
     for number in range(20):
-        harness.do(Command(CreateSeriesRequest(**repeated("FREQ=DAILY")), item_id=f"run {number}"))
+        harness.do(Command(pb.CreateSeriesRequest(**repeated("FREQ=DAILY")), item_id=f"run {number}"))
     with pytest.raises(WrongState, match="you have 20 series, and the limit is 20: end one of them first"):
-        harness.do(Command(CreateSeriesRequest(**repeated("FREQ=DAILY")), item_id="run"))
+        harness.do(Command(pb.CreateSeriesRequest(**repeated("FREQ=DAILY")), item_id="run"))
 
 
 def test_a_series_starts_with_a_job_that_the_market_would_accept() -> None:
@@ -285,7 +280,7 @@ def test_a_series_starts_with_a_job_that_the_market_would_accept() -> None:
         with pytest.raises(InvalidField, match=message):
             created("FREQ=DAILY", **fields)
     with pytest.raises(InvalidField, match=r"spec\.pickup_after: is required"):
-        MarketHarness().do(Command(CreateSeriesRequest(**repeated("FREQ=DAILY") | {"spec": spec()}), item_id="run"))
+        MarketHarness().do(Command(pb.CreateSeriesRequest(**repeated("FREQ=DAILY") | {"spec": spec()}), item_id="run"))
 
 
 def test_a_shorter_horizon_places_the_jobs_later() -> None:
@@ -293,7 +288,7 @@ def test_a_shorter_horizon_places_the_jobs_later() -> None:
     shorter = policy.load("plain")
     shorter.jobs.schedule_horizon.CopyFrom(duration(3600 * SECOND))
     shorter.ClearField("notice_period")
-    harness.do(Command(SetPolicyRequest(policy=shorter, operator_id="olu")))
+    harness.do(Command(pb.SetPolicyRequest(policy=shorter, operator_id="olu")))
     before_s = (at("2023-11-20T07:00") - START) // SECOND
     harness.wait(before_s - 1)
     assert jobs(harness) == []
@@ -339,10 +334,10 @@ def test_the_log_alone_gives_the_same_series(steps: list[tuple[str, Any]]) -> No
         if step == "change":
             changed_at.append(len(jobs(harness)))
         change = (
-            Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date=value)) if step == "skip" else None
+            Command(pb.SkipSeriesDateRequest(series_id="run", client_id="ann", date=value)) if step == "skip" else None
         )
         with contextlib.suppress(DispatchError):
-            harness.do(change or Command(ChangeSeriesRequest(series_id="run", **repeated(value))))
+            harness.do(change or Command(pb.ChangeSeriesRequest(series_id="run", **repeated(value))))
 
     assert Market.replay(harness.log).snapshot() == harness.market.snapshot()
     assert Market.restore(harness.market.snapshot()).snapshot() == harness.market.snapshot()
@@ -358,7 +353,7 @@ def test_a_person_with_an_active_series_cannot_be_erased() -> None:
     harness = created("FREQ=DAILY", "2023-11-20T08:00")
     with pytest.raises(WrongState, match="end it first"):
         harness.do(Command(commands.ErasePerson(person_id="ann", pseudonym="erased")))
-    harness.do(Command(EndSeriesRequest(series_id="run", client_id="ann")))
+    harness.do(Command(pb.EndSeriesRequest(series_id="run", client_id="ann")))
     harness.do(Command(commands.ErasePerson(person_id="ann", pseudonym="erased")))
 
 
@@ -366,11 +361,11 @@ def test_erasing_a_client_leaves_a_series_without_name_and_address() -> None:
     harness = MarketHarness()
     wanted = repeated("FREQ=DAILY")
     wanted["spec"].pickup.label = "Ann's door"
-    harness.do(Command(CreateSeriesRequest(**wanted), item_id="run"))
-    harness.do(Command(EndSeriesRequest(series_id="run", client_id="ann")))
+    harness.do(Command(pb.CreateSeriesRequest(**wanted), item_id="run"))
+    harness.do(Command(pb.EndSeriesRequest(series_id="run", client_id="ann")))
     erased = Erased("ann", "erased-1", frozenset())
     found = redact(((event.sequence, event.SerializeToString()) for event in harness.log), erased)
-    bodies = dict(zip(found.sequences, map(events_pb.Event.FromString, found.bodies), strict=True))
+    bodies = dict(zip(found.sequences, map(pb.Event.FromString, found.bodies), strict=True))
     log = [bodies.get(event.sequence, event) for event in harness.log]
     harness.market.rename_person(erased, found.touched)
     assert harness.market.snapshot() == Market.replay(log).snapshot()

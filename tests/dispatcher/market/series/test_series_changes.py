@@ -13,9 +13,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.market import Market, queries
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.oversight_service_pb2 import SetZonesRequest
-from gig.v1.series_pb2 import ChangeSeriesRequest, SkipSeriesDateRequest
+from gig.v1 import pb
 from tests.sizes import costly
 from tests.support.kit import THERE, MarketHarness
 from tests.support.logs import violations
@@ -35,15 +33,15 @@ def run(harness: MarketHarness, hours: float = 240) -> None:
 
 
 def change(harness: MarketHarness, rule: str, first: str = "2023-11-15T07:45", **more: Any) -> None:
-    harness.do(Command(ChangeSeriesRequest(series_id="run", **repeated(rule, first, **more))))
+    harness.do(Command(pb.ChangeSeriesRequest(series_id="run", **repeated(rule, first, **more))))
 
 
 def skip(harness: MarketHarness, day: str) -> None:
-    harness.do(Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date=day)))
+    harness.do(Command(pb.SkipSeriesDateRequest(series_id="run", client_id="ann", date=day)))
 
 
 def cancel(harness: MarketHarness) -> None:
-    harness.do(Command(CancelJobRequest(job_id=jobs(harness)[-1].job_id, client_id="ann")))
+    harness.do(Command(pb.CancelJobRequest(job_id=jobs(harness)[-1].job_id, client_id="ann")))
 
 
 def all_pickups(harness: MarketHarness) -> list[str]:
@@ -77,7 +75,7 @@ def test_a_new_time_zone_gives_no_second_job_on_a_date() -> None:
     run(harness, 0)
     moved = repeated(THRICE, "2023-11-15T02:00")
     moved["recurrence"].time_zone = "Asia/Tokyo"  # 16:00 there
-    harness.do(Command(ChangeSeriesRequest(series_id="run", **moved)))
+    harness.do(Command(pb.ChangeSeriesRequest(series_id="run", **moved)))
     assert all_pickups(harness) == ["15 16:00", "16 02:00", "17 02:00"]
 
 
@@ -100,7 +98,7 @@ def test_a_count_includes_the_pickups_so_far() -> None:
 def test_a_mended_series_places_the_pickup_that_it_missed() -> None:
     harness = created(THRICE)
     closed = collection(square(-73.99, 40.74, 0.02, name="works", rule="no_pickup"))
-    harness.do(Command(SetZonesRequest(geojson=closed, operator_id="olu")))
+    harness.do(Command(pb.SetZonesRequest(geojson=closed, operator_id="olu")))
     run(harness, 3)
     change(harness, THRICE, pickup=ELSEWHERE, dropoff=THERE)
     run(harness, 0)

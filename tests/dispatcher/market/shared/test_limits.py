@@ -14,18 +14,11 @@ from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import Market, queries
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.policy.loading import apply_changes
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import series_pb2 as series_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
-from gig.v1.operations_service_pb2 import SetClientLimitsRequest
-from gig.v1.series_pb2 import CreateSeriesRequest
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, north, spec
 
 NEAR = (HERE[0] + 0.01, HERE[1])
-DAILY = series_pb.Recurrence(rule="FREQ=DAILY", time_zone="UTC")
+DAILY = pb.Recurrence(rule="FREQ=DAILY", time_zone="UTC")
 
 
 def market(preset: str = "plain", **limits: int) -> MarketHarness:
@@ -33,10 +26,10 @@ def market(preset: str = "plain", **limits: int) -> MarketHarness:
 
 
 def set_limits(harness: MarketHarness, client_id: str, *, reset: bool = False, **limits: int) -> None:
-    wanted = policy_pb.ClientLimits(**limits)
+    wanted = pb.ClientLimits(**limits)
     harness.do(
         Command(
-            SetClientLimitsRequest(
+            pb.SetClientLimitsRequest(
                 operator_id="olu", reason="r", client_id=client_id, limits=wanted, reset_limits=reset
             )
         )
@@ -44,7 +37,7 @@ def set_limits(harness: MarketHarness, client_id: str, *, reset: bool = False, *
 
 
 def cancel(harness: MarketHarness, job_id: str) -> None:
-    harness.do(Command(CancelJobRequest(job_id=job_id, client_id=harness.job(job_id).client_id)))
+    harness.do(Command(pb.CancelJobRequest(job_id=job_id, client_id=harness.job(job_id).client_id)))
 
 
 def accept_all(harness: MarketHarness) -> list[str]:
@@ -88,14 +81,14 @@ FREE_ACTIONS: dict[str, Callable[[MarketHarness, str, str], object]] = {
     "cancelled": _cancelled,
     "replaced": _replaced,
     "quoted": lambda harness, job_id, who: harness.do(
-        Command(QuoteJobRequest(client_id=who, spec=spec()), item_id=job_id)
+        Command(pb.QuoteJobRequest(client_id=who, spec=spec()), item_id=job_id)
     ),
     "scheduled": lambda harness, job_id, who: harness.place(
         job_id, who, pickup_after=timestamp(harness.now + 9000 * SECOND)
     ),
     "unknown skill": _placed(skills=["juggling"]),
-    "too many riders": _placed(load=types_pb.Load(persons=50)),
-    "a ride on foot": _placed(vehicle_types=[types_pb.VEHICLE_TYPE_FOOT]),
+    "too many riders": _placed(load=pb.Load(persons=50)),
+    "a ride on foot": _placed(vehicle_types=[pb.VEHICLE_TYPE_FOOT]),
 }
 
 
@@ -158,7 +151,7 @@ def test_a_courier_who_is_offline_only_during_ticks_remains_supply() -> None:
     for _ in range(2):
         for _ in range(3):
             harness.online()
-            harness.do(Command(GoOfflineRequest(courier_id="bo")))
+            harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
         restored(harness)
         assert counts(harness) == (0, 1)
     assert counts(harness) == (0, 0)
@@ -183,7 +176,7 @@ def test_a_client_who_replaces_cancelled_jobs_pays_and_keeps_nobody_waiting(pres
             cancel(harness, job_id)
             cancelled.append(harness.job(job_id).fault)
             harness.place(f"{job_id}-again", "eve")
-    assert cancelled == [job_pb.FAULT_NOBODY] * 5 + [job_pb.FAULT_CLIENT] * (len(cancelled) - 5)
+    assert cancelled == [pb.FAULT_NOBODY] * 5 + [pb.FAULT_CLIENT] * (len(cancelled) - 5)
     harness.place("ann", "ann", pickup=NEAR)
     assert "ann" in accept_all(harness)
 
@@ -197,7 +190,7 @@ def test_free_cancellations_return_with_time() -> None:
         harness.place(f"job-{number}")
         cancel(harness, *accept_all(harness))
         faults.append(harness.job(f"job-{number}").fault)
-    assert faults == [job_pb.FAULT_NOBODY, job_pb.FAULT_CLIENT, job_pb.FAULT_NOBODY]
+    assert faults == [pb.FAULT_NOBODY, pb.FAULT_CLIENT, pb.FAULT_NOBODY]
 
 
 def test_a_new_shop_gets_every_courier_whom_nobody_else_needs() -> None:
@@ -207,7 +200,7 @@ def test_a_new_shop_gets_every_courier_whom_nobody_else_needs() -> None:
     for number in range(12):
         harness.online(f"bo-{number}")
     now = PositionDelta.none(), harness.now
-    assert harness.market.estimate_availability(spec().pickup.position, types_pb.JOB_KIND_RIDE, *now).wait_s is not None
+    assert harness.market.estimate_availability(spec().pickup.position, pb.JOB_KIND_RIDE, *now).wait_s is not None
     harness.place("ann", "ann")
     assert "Other clients' jobs have priority" in harness.market.explain_wait("shop-59", *now).sentence
     accepted = accept_all(harness)
@@ -232,13 +225,13 @@ def test_untrusted_jobs_yield_to_a_more_distant_client_whatever_age_weighs(job_a
 
 def test_every_way_to_place_a_job_meets_the_limit_until_an_operator_raises_it() -> None:
     harness = market(open_jobs=2)
-    harness.do(Command(QuoteJobRequest(client_id="ann", spec=spec()), item_id="quote"))
+    harness.do(Command(pb.QuoteJobRequest(client_id="ann", spec=spec()), item_id="quote"))
     harness.place("now")
     harness.place("later", pickup_after=timestamp(harness.now + 9000 * SECOND))
     restored(harness)
 
-    accept = Command(PlaceJobRequest(quote_id="quote", client_id="ann"))
-    for command in (Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="third"), accept):
+    accept = Command(pb.PlaceJobRequest(quote_id="quote", client_id="ann"))
+    for command in (Command(pb.PlaceJobRequest(client_id="ann", spec=spec()), item_id="third"), accept):
         with pytest.raises(ClientLimitReached, match="open_jobs limit for ann") as refused:
             harness.do(command)
         assert (refused.value.reason, refused.value.metadata["limit"]) == ("TOO_MANY_OPEN_JOBS", "2")
@@ -261,7 +254,7 @@ def test_every_way_to_place_a_job_meets_the_limit_until_an_operator_raises_it() 
 def test_quotes_are_limited_until_they_expire() -> None:
     harness = market(open_quotes=1)
     first, second = (
-        Command(QuoteJobRequest(client_id="ann", spec=spec()), item_id=name) for name in ("first", "second")
+        Command(pb.QuoteJobRequest(client_id="ann", spec=spec()), item_id=name) for name in ("first", "second")
     )
     harness.do(first)
     with pytest.raises(ClientLimitReached, match="1 open quote:"):
@@ -275,9 +268,9 @@ def test_series_that_are_due_together_meet_the_limit_and_record_why() -> None:
     first_us = harness.now + 2 * 86_400 * SECOND
     wanted = {"client_id": "ann", "spec": spec(pickup_after=timestamp(first_us)), "recurrence": DAILY}
     for name in ("a", "b"):
-        harness.do(Command(CreateSeriesRequest(**wanted), item_id=name))
+        harness.do(Command(pb.CreateSeriesRequest(**wanted), item_id=name))
     with pytest.raises(WrongState, match="series limit for ann"):
-        harness.do(Command(CreateSeriesRequest(**wanted), item_id="c"))
+        harness.do(Command(pb.CreateSeriesRequest(**wanted), item_id="c"))
     continued = [event.series_continued for event in harness.wait(86_400) if event.HasField("series_continued")]
     assert [bool(one.job_id) for one in continued] == [True, False]
     assert "limit of 1 open job" in continued[1].series.missed[0].reason

@@ -21,12 +21,7 @@ from dispatcher.measures.catalogue.automation.decisions import Decisions
 from dispatcher.measures.catalogue.automation.review_work import ReviewWork
 from dispatcher.measures.catalogue.market import ProgressReports
 from geo.travel.models import great_circle_m
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.courier_service_pb2 import ReportProgressRequest
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
+from gig.v1 import pb
 from ratings.standing import Level
 from services.worker.host.applied_event import AppliedEvent
 from services.worker.streams.messages import build_messages
@@ -35,8 +30,8 @@ from tests.support.kit import HERE, LatLng, MarketHarness, Phone
 # 4.7 km from HERE.
 FAR = (40.792, -73.98)
 CHECKS = {
-    transparency_pb.PLAUSIBILITY_CHECK_STOP_DISTANCE: "stop_distance",
-    transparency_pb.PLAUSIBILITY_CHECK_SPEED: "speed",
+    pb.PLAUSIBILITY_CHECK_STOP_DISTANCE: "stop_distance",
+    pb.PLAUSIBILITY_CHECK_SPEED: "speed",
 }
 
 
@@ -45,11 +40,11 @@ def report(
 ) -> None:
     """Report a step. ``at``: the last position of the courier's phone, some time ago."""
     seen = None if at is None else commands.PositionUpdate(*at, harness.now - round(seconds_ago * SECOND))
-    progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}")
-    harness.do(Command(ReportProgressRequest(courier_id="bo", progress=progress), live=Phone(seen)))
+    progress = pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}")
+    harness.do(Command(pb.ReportProgressRequest(courier_id="bo", progress=progress), live=Phone(seen)))
 
 
-def flags(harness: MarketHarness) -> list[events_pb.ProgressFlagged]:
+def flags(harness: MarketHarness) -> list[pb.ProgressFlagged]:
     return [event.progress_flagged for event in harness.log if event.HasField("progress_flagged")]
 
 
@@ -57,7 +52,7 @@ def failed(harness: MarketHarness) -> list[set[str]]:
     return [{CHECKS[fact.check] for fact in one.flag.facts} for one in flags(harness)]
 
 
-def with_job(dropoff: LatLng = FAR, chosen: policy_pb.Policy | None = None) -> MarketHarness:
+def with_job(dropoff: LatLng = FAR, chosen: pb.Policy | None = None) -> MarketHarness:
     """Return a market in which the courier has accepted a job and is at its pickup."""
     harness = MarketHarness(chosen)
     harness.online()
@@ -90,11 +85,11 @@ def test_a_late_report_is_checked_at_the_time_of_its_step() -> None:
         report(harness, step, at=HERE)
     harness.wait(1_800)
     for seconds, expected in ((900, []), (10, [{"stop_distance"}])):
-        progress = courier_pb.Progress(job_id="job", step=courier_pb.PROGRESS_STEP_COMPLETED)
+        progress = pb.Progress(job_id="job", step=pb.PROGRESS_STEP_COMPLETED)
         progress.occurred_time.CopyFrom(timestamp(harness.now - seconds * SECOND))
         seen = commands.PositionUpdate(*HERE, harness.now)
         events = harness.market.decide(
-            Command(ReportProgressRequest(courier_id="bo", progress=progress), live=Phone(seen)), harness.now
+            Command(pb.ReportProgressRequest(courier_id="bo", progress=progress), live=Phone(seen)), harness.now
         )
         found = [event.progress_flagged.flag for event in events if event.HasField("progress_flagged")]
         assert [{CHECKS[fact.check] for fact in flag.facts} for flag in found] == expected
@@ -162,7 +157,7 @@ def test_a_flag_has_no_consequences_for_the_courier() -> None:
     (flag,) = flags(harness)
     (review,) = queries.reviews(harness.market).values()
     assert (review.kind, review.subject_id, review.review_id) == (
-        transparency_pb.REVIEW_KIND_PROGRESS,
+        pb.REVIEW_KIND_PROGRESS,
         "bo",
         flag.review_id,
     )
@@ -187,7 +182,7 @@ def test_the_courier_is_notified_and_can_add_a_statement() -> None:
     assert "A reviewer will check this." in sent.text
     (key,) = find_decisions(event)
     decision = explain(event, key.decision_id, "bo", queries.policy(harness.market))
-    assert (decision.kind, decision.decider) == (transparency_pb.DECISION_KIND_FLAG, transparency_pb.DECIDER_RULE)
+    assert (decision.kind, decision.decider) == (pb.DECISION_KIND_FLAG, pb.DECIDER_RULE)
     assert {given.name for given in decision.inputs} >= {"stop_distance", "speed", "speed.elapsed"}
     harness.do(
         Command(commands.ContestDecision(person_id="bo", decision=decision, statement="I pressed the button too late."))
@@ -198,26 +193,24 @@ def test_the_courier_is_notified_and_can_add_a_statement() -> None:
         harness.do(Command(commands.ContestDecision(person_id="bo", decision=decision, statement="x" * 20_000)))
 
 
-@pytest.mark.parametrize("outcome", [transparency_pb.REVIEW_OUTCOME_UPHELD, transparency_pb.REVIEW_OUTCOME_OVERTURNED])
+@pytest.mark.parametrize("outcome", [pb.REVIEW_OUTCOME_UPHELD, pb.REVIEW_OUTCOME_OVERTURNED])
 def test_no_answer_to_a_flag_changes_an_account_by_itself(outcome) -> None:
     harness = with_job()
     report(harness, "PICKED_UP", at=HERE)
     report(harness, "COMPLETED", at=HERE)
     (review_id,) = queries.reviews(harness.market)
-    harness.do(Command(ClaimReviewRequest(reviewer_id="rae", review_id=review_id)))
+    harness.do(Command(pb.ClaimReviewRequest(reviewer_id="rae", review_id=review_id)))
     with pytest.raises(DispatchError):
-        decide(harness, review_id, outcome, level=policy_pb.STANDING_LEVEL_RESTRICTED)
+        decide(harness, review_id, outcome, level=pb.STANDING_LEVEL_RESTRICTED)
     decide(harness, review_id, outcome)
     assert not queries.reviews(harness.market)
     assert queries.account(harness.market, "bo").level is Level.GOOD
     assert not [event for event in harness.log if event.HasField("standing_changed")]
 
 
-def decide(
-    harness: MarketHarness, review_id: str, outcome: transparency_pb.ReviewOutcome.ValueType, **more: object
-) -> None:
+def decide(harness: MarketHarness, review_id: str, outcome: pb.ReviewOutcome.ValueType, **more: object) -> None:
     command = Command(
-        DecideReviewRequest(
+        pb.DecideReviewRequest(
             reviewer_id="rae", review_id=review_id, outcome=outcome, reason="The phone had no signal there.", **more
         )
     )
@@ -256,8 +249,8 @@ def test_the_reviewer_reads_every_flag_and_is_involved_in_none_of_the_jobs() -> 
     assert build_timeline_entry(added, Narrator(harness.market)).sentence.startswith("A flagged report from ")
     for client in ("ann", "ben"):
         with pytest.raises(NotYours, match="in which you were involved"):
-            harness.do(Command(ClaimReviewRequest(reviewer_id=client, review_id=review.review_id)))
-    harness.do(Command(ClaimReviewRequest(reviewer_id="rae", review_id=review.review_id)))
+            harness.do(Command(pb.ClaimReviewRequest(reviewer_id=client, review_id=review.review_id)))
+    harness.do(Command(pb.ClaimReviewRequest(reviewer_id="rae", review_id=review.review_id)))
 
 
 def test_a_flag_that_does_not_fit_into_a_review_opens_the_next_one(monkeypatch) -> None:

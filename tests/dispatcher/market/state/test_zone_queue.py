@@ -8,8 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.market.state.zone_queue import ZoneQueue, ZoneQueues
-from gig.v1.courier_service_pb2 import QueueRank
-from gig.v1.snapshot_pb2 import MarketSnapshot, QueueDeparture, QueueMember
+from gig.v1 import pb
 
 COURIERS = 12
 
@@ -36,8 +35,8 @@ class WrittenDown:
                 history.append((now_us, place))
 
 
-def save(queues: ZoneQueues) -> MarketSnapshot:
-    saved = MarketSnapshot()
+def save(queues: ZoneQueues) -> pb.MarketSnapshot:
+    saved = pb.MarketSnapshot()
     queues.save(saved)
     return saved
 
@@ -75,10 +74,10 @@ def test_ranks_equal_those_of_a_complete_list(moves: list[tuple[int, bool]]) -> 
 def test_a_snapshot_without_tickets_keeps_its_order_and_ranks() -> None:
     """Version 0.3.0 wrote it, after the second of three couriers had left."""
     members = [
-        QueueMember(zone="airport", courier_id=name, ranks=[QueueRank(ahead=ahead)])
+        pb.QueueMember(zone="airport", courier_id=name, ranks=[pb.QueueRank(ahead=ahead)])
         for name, ahead in (("first", 0), ("third", 2))
     ]
-    saved = MarketSnapshot(queue_members=members, queue_departures=[QueueDeparture(zone="airport", position=1)])
+    saved = pb.MarketSnapshot(queue_members=members, queue_departures=[pb.QueueDeparture(zone="airport", position=1)])
     queue = ZoneQueues.restore(saved).by_zone["airport"]
     queue.join("new", 0, 8)
     assert [[ahead for _, ahead in queue.ranks(name)] for name in restored(queue)] == [[0], [2, 1], [2]]

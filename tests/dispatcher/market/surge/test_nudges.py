@@ -17,9 +17,7 @@ from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.surge.repositioning import NEAREST_CELLS
 from geo.positions.cells import cell_at, cell_centre, cell_name, cells_at
 from geo.units import Floats, to_e7
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1 import pb
 from services.worker.host.applied_event import AppliedEvent
 from services.worker.streams.messages import build_messages
 from tests.support.kit import MarketHarness
@@ -38,25 +36,25 @@ def busy_city() -> MarketHarness:
     return harness
 
 
-def tick(harness: MarketHarness, moved: PositionDelta | None = None) -> list[events_pb.Event]:
+def tick(harness: MarketHarness, moved: PositionDelta | None = None) -> list[pb.Event]:
     harness.now += 60 * SECOND
     return harness.take(harness.market.tick_surge(moved or PositionDelta.none(), harness.now))
 
 
-def sent(events: list[events_pb.Event]) -> list[courier_pb.Nudge]:
+def sent(events: list[pb.Event]) -> list[pb.Nudge]:
     return [event.nudge_sent.nudge for event in events if event.HasField("nudge_sent")]
 
 
-def nudged(harness: MarketHarness) -> courier_pb.Nudge:
+def nudged(harness: MarketHarness) -> pb.Nudge:
     for _ in range(10):
         if found := sent(tick(harness)):
             return found[0]
     raise AssertionError("no courier got a notice")
 
 
-def outcomes(events: list[events_pb.Event]) -> list[str]:
+def outcomes(events: list[pb.Event]) -> list[str]:
     closed = [event.nudge_closed.outcome for event in events if event.HasField("nudge_closed")]
-    return [courier_pb.NudgeOutcome.Name(outcome).removeprefix("NUDGE_OUTCOME_") for outcome in closed]
+    return [pb.NudgeOutcome.Name(outcome).removeprefix("NUDGE_OUTCOME_") for outcome in closed]
 
 
 def test_a_free_courier_gets_a_notice_about_higher_surge_within_reach() -> None:
@@ -101,7 +99,7 @@ def test_work_or_the_end_of_the_shift_closes_a_nudge(leaves: bool, outcome: str)
     harness = busy_city()
     nudged(harness)
     if leaves:
-        harness.do(Command(GoOfflineRequest(courier_id="bo", offline={"reason": "home"})))
+        harness.do(Command(pb.GoOfflineRequest(courier_id="bo", offline={"reason": "home"})))
     else:
         harness.round()
         harness.answer(queries.courier(harness.market, "bo").offer_id)
@@ -182,12 +180,10 @@ def make_hot(harness: MarketHarness, places: Floats, percents: list[int] | None 
     """Set surge at these places (latitude and longitude)."""
     cells = np.unique(cells_at(places[:, 0], places[:, 1], queries.policy(harness.market).surge.resolution))
     none = np.zeros(cells.size, np.int64)
-    surge = events_pb.SurgeUpdated(
+    surge = pb.SurgeUpdated(
         cell_deltas=np.diff(cells, prepend=0),
         smoothed_demand=none + 1000,
         smoothed_supply=none,
         multiplier_percent=np.resize(np.array(percents or [200], np.int64), cells.size),
     )
-    harness.take(
-        [events_pb.Event(sequence=harness.market.sequence + 1, time=timestamp(harness.now), surge_updated=surge)]
-    )
+    harness.take([pb.Event(sequence=harness.market.sequence + 1, time=timestamp(harness.now), surge_updated=surge)])

@@ -16,8 +16,7 @@ from dispatcher.languages.places import format_rough_place
 from dispatcher.log.privacy.old_positions import remove_coordinates, rewrite_places
 from dispatcher.log.tree.leaves import encode_event
 from geo.positions.cells import CELL_NAME
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import pb
 from tests.sizes import Size
 from tests.support.kit import HERE, LatLng, MarketHarness, intervention, north, place_at
 from tests.support.logs import busy_events
@@ -28,13 +27,13 @@ COMPASS = ["north", "north-east", "east", "south-east", "south", "south-west", "
 AIRPORT = (40.6413, -73.7781)
 
 
-def make_offer(harness: MarketHarness, pickup: LatLng = HERE, **spec: object) -> events_pb.Event:
+def make_offer(harness: MarketHarness, pickup: LatLng = HERE, **spec: object) -> pb.Event:
     harness.online(at=pickup, capacity={"persons": 4, "parcels": 4})
     harness.place(pickup=pickup, **spec)
     return next(event for event in harness.round() if event.HasField("offer_made"))
 
 
-def find_place(pickup: LatLng, stop: LatLng, zones: str = "") -> offer_pb.RoughPlace:
+def find_place(pickup: LatLng, stop: LatLng, zones: str = "") -> pb.RoughPlace:
     event = make_offer(MarketHarness(zones=zones), pickup, dropoff=stop)
     return event.offer_made.offer.jobs[0].rough_stops[0]
 
@@ -79,7 +78,7 @@ def test_the_direction_of_a_handed_over_job_begins_at_the_handover() -> None:
     fields = {"operator_id": "olu", "reason": "a flat tyre", "handover_place": place_at(north(6000, 6000))}
     events = harness.do(intervention("hand_over_job", "job", assignment=assignment, **fields))
     (job,) = (job for event in events for job in event.offer_made.offer.jobs)
-    assert [place.direction for place in job.rough_stops] == [offer_pb.DIRECTION_WEST]
+    assert [place.direction for place in job.rough_stops] == [pb.DIRECTION_WEST]
 
 
 def test_a_zone_that_covers_the_whole_market_does_not_replace_the_direction() -> None:
@@ -93,7 +92,7 @@ def test_neighbours_have_the_same_place_and_a_short_trip_has_no_direction() -> N
 
 
 def test_the_direction_is_right_across_the_date_line() -> None:
-    assert find_place((-16.8, 179.95), (-16.8, -179.95)).direction == offer_pb.DIRECTION_EAST
+    assert find_place((-16.8, 179.95), (-16.8, -179.95)).direction == pb.DIRECTION_EAST
 
 
 def test_retention_removes_the_position_of_the_destination_and_keeps_the_receipt() -> None:

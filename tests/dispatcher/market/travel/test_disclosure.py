@@ -25,10 +25,7 @@ from dispatcher.market.state.positions import PositionDelta
 from geo.positions.live_index import LiveIndex
 from geo.positions.presence import Sightings
 from geo.units import to_e7
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import SetDestinationRequest
+from gig.v1 import pb
 from services.worker.host.responses import Recipient, finish
 from tests.sizes import costly
 from tests.support.kit import THERE, LatLng, MarketHarness, Phone, intervention, north, place_at
@@ -58,7 +55,7 @@ def seen_by_ann(preset: str, home: LatLng, probes: list[tuple[str, LatLng, int |
     harness = MarketHarness(policy.load(preset))
     couriers = JobCouriers(lambda: harness.market, LiveIndex(), lambda _: Sightings.none())
 
-    def look() -> job_pb.Job:
+    def look() -> pb.Job:
         job = copy_message(harness.job())
         job.courier.CopyFrom(couriers.track(["job"], harness.now)["job"].courier)
         finish(job, Recipient(Role.CLIENT, "ann", harness.market))
@@ -66,7 +63,7 @@ def seen_by_ann(preset: str, home: LatLng, probes: list[tuple[str, LatLng, int |
 
     harness.online(at=home)
     yield harness.market.estimate_availability(
-        place_at(THERE).position, types_pb.JOB_KIND_RIDE, PositionDelta.none(), harness.now
+        place_at(THERE).position, pb.JOB_KIND_RIDE, PositionDelta.none(), harness.now
     )
     harness.place()
     harness.round()
@@ -82,10 +79,10 @@ def seen_by_ann(preset: str, home: LatLng, probes: list[tuple[str, LatLng, int |
             move_stop(harness, PICKUP_ID, place, accept_late=True, live=Phone(seen))
         else:
             to = latest_s and dropoff(THERE, before=timestamp(harness.now + latest_s * SECOND))
-            change = quote(harness, to=to, pickup=job_service_pb.Pickup(place=place), seen=seen)
+            change = quote(harness, to=to, pickup=pb.Pickup(place=place), seen=seen)
             yield look()
             with suppress(WrongState):
-                if accept(harness, change, seen=seen).change.state == job_pb.JOB_CHANGE_STATE_ASKED:
+                if accept(harness, change, seen=seen).change.state == pb.JOB_CHANGE_STATE_ASKED:
                     answer(harness, change, seen=seen)
         harness.wait(wait_s)
         yield look()
@@ -100,7 +97,7 @@ def test_no_price_or_time_reveals_more_than_the_coarse_position(
         assert one == other
 
 
-def show_car(home: LatLng, pickup: LatLng, here: LatLng, *, has_arrived: bool = False) -> job_pb.JobCourier:
+def show_car(home: LatLng, pickup: LatLng, here: LatLng, *, has_arrived: bool = False) -> pb.JobCourier:
     """Return how a rider sees a driver who accepted at home and is now ``here``."""
     harness = MarketHarness()
     index = LiveIndex()
@@ -148,7 +145,7 @@ def test_why_a_job_waits_does_not_reveal_a_destination() -> None:
     def explanations(home: LatLng, *, for_client: bool) -> list[str]:
         harness = MarketHarness()
         harness.online()
-        harness.do(Command(SetDestinationRequest(courier_id="bo", destination=place_at(home).position)))
+        harness.do(Command(pb.SetDestinationRequest(courier_id="bo", destination=place_at(home).position)))
         jobs = [harness.place(str(metres), dropoff=north(-metres)).job_id for metres in range(500, 4000, 500)]
         asked = PositionDelta.none(), harness.now
         return [harness.market.explain_wait(job_id, *asked, for_client=for_client).sentence for job_id in jobs]

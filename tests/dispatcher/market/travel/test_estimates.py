@@ -14,9 +14,7 @@ from dispatcher.market import Market
 from dispatcher.market.state.arrivals import Arrivals, EstimateInputs
 from dispatcher.measures.catalogue.automation.etas import promise_hit_rate
 from dispatcher.measures.report import compute_reading
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteChangeRequest, QuoteJobRequest
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, north, spec
 from tests.support.market.changes import accept
 
@@ -59,7 +57,7 @@ def test_promises_hold_as_published_through_a_rush_and_a_slow_place_is_learned(p
 
 def test_a_job_gets_the_promise_of_its_quote() -> None:
     harness = rides()
-    harness.do(Command(QuoteJobRequest(client_id="ann", spec=spec()), item_id="job"))
+    harness.do(Command(pb.QuoteJobRequest(client_id="ann", spec=spec()), item_id="job"))
     quoted = harness.log[-1].job_quoted.job.arrival
     assert (
         harness.now
@@ -69,7 +67,7 @@ def test_a_job_gets_the_promise_of_its_quote() -> None:
     )
     assert (quoted.promise_time, quoted.probability) == (quoted.late_time, 0.9)
     harness.wait(50)
-    harness.do(Command(PlaceJobRequest(quote_id="job", client_id="ann")))
+    harness.do(Command(pb.PlaceJobRequest(quote_id="job", client_id="ann")))
     assert (harness.job().arrival, harness.job().promise_time) == (quoted, quoted.promise_time)
 
 
@@ -94,11 +92,11 @@ def test_the_hit_rate_counts_the_promise_of_the_market_and_not_the_deadline_of_t
 @pytest.mark.parametrize("sharing", [{}, {"jobs_per_offer": 2}, {"under_way": True}])
 def test_punctual_rides_shorten_the_promise_but_leave_time_for_pooling(sharing: dict[str, int]) -> None:
     chosen = policy.load("rides")
-    chosen.matching.sharing.MergeFrom(policy_pb.SharingPolicy(**sharing))
+    chosen.matching.sharing.MergeFrom(pb.SharingPolicy(**sharing))
     harness = MarketHarness(chosen)
     harness.online()
     trip_s = harness.place("first").trip_duration.seconds
-    harness.do(Command(CancelJobRequest(job_id="first", client_id="ann")))
+    harness.do(Command(pb.CancelJobRequest(job_id="first", client_id="ann")))
     for number in range(40):
         harness.serve(f"job-{number}", trip_s=trip_s)
     spare_s = (timestamp_us(harness.place().promise_time) - harness.now) / SECOND - trip_s
@@ -120,8 +118,8 @@ def test_a_slow_job_delays_the_next_estimate_but_less_that_of_tomorrow() -> None
 def test_a_postponed_job_takes_its_estimate_and_its_promise_along() -> None:
     harness = rides()
     before = timestamp_us(harness.place().arrival.median_time)
-    pickup = job_service_pb.Pickup(after=timestamp(harness.now + 5 * HOUR_US))
-    harness.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", pickup=pickup)))
+    pickup = pb.Pickup(after=timestamp(harness.now + 5 * HOUR_US))
+    harness.do(Command(pb.QuoteChangeRequest(client_id="ann", job_id="job", pickup=pickup)))
     job = accept(harness, harness.job().change)
     assert timestamp_us(job.arrival.median_time) == before + 5 * HOUR_US
     assert job.promise_time == job.arrival.promise_time
@@ -140,7 +138,7 @@ def test_a_restored_market_estimates_the_same() -> None:
 def test_a_cancelled_job_teaches_nothing() -> None:
     harness = rides()
     harness.place()
-    harness.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
+    harness.do(Command(pb.CancelJobRequest(job_id="job", client_id="ann")))
     assert harness.place("next").arrival == rides().place().arrival
 
 

@@ -8,14 +8,14 @@ from dispatcher import policy
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.market import Market
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, north
 
 # Clients may know this position, because it needs no rounding.
 AWAY = (40.73, -73.98)
 
 
-def accepted(harness: MarketHarness, job_id: str) -> events_pb.OfferAnswered:
+def accepted(harness: MarketHarness, job_id: str) -> pb.OfferAnswered:
     """Place a job, let "bo" accept it, and return the event."""
     harness.place(job_id)
     harness.round()

@@ -9,8 +9,7 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.market import Market, queries
 from dispatcher.market.travel.disclosure import scatter_e7
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1.job_service_pb2 import ReportReadyRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness
 from tests.support.market.scheduling import scheduled, scheduling
 
@@ -29,7 +28,7 @@ def test_an_offered_job_expires_in_time_and_each_offer_ends_once(offered_s, chec
     if restarts:
         harness.market = Market.restore(harness.market.snapshot())
     *answers, _expiry = harness.wait(checked_s - offered_s)
-    ends = [courier_pb.OfferOutcome.Name(one.offer_answered.outcome) for one in answers]
+    ends = [pb.OfferOutcome.Name(one.offer_answered.outcome) for one in answers]
     assert ends == 2 * [f"OFFER_OUTCOME_{outcome}"]
     assert (harness.state(), harness.courier_state(), queries.offers(harness.market)) == ("EXPIRED", "FREE", {})
 
@@ -40,9 +39,9 @@ def test_goods_that_are_ready_early_join_the_queue_during_an_offer_ahead_of_time
     harness.online()
     scheduled(harness, in_s=3500, kind="JOB_KIND_DELIVERY")
     assert harness.wait(0)[0].HasField("reservation_offered")
-    harness.do(Command(ReportReadyRequest(reporter_id="ann", job_id="job"), role="client"))
+    harness.do(Command(pb.ReportReadyRequest(reporter_id="ann", job_id="job"), role="client"))
     answer, _queued = harness.wait(checked_s)
-    assert (answer.reservation_answered.outcome, harness.state()) == (courier_pb.OFFER_OUTCOME_WITHDRAWN, "QUEUED")
+    assert (answer.reservation_answered.outcome, harness.state()) == (pb.OFFER_OUTCOME_WITHDRAWN, "QUEUED")
 
 
 def test_couriers_count_evenly_all_over_their_coarse_cell() -> None:

@@ -15,8 +15,7 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.core.roles import Role
 from geo.travel.models import Profile, scalar_great_circle_m
 from geo.travel.roads.model import Roads, Route, RouteQuery
-from gig.v1.job_pb2 import TRIP_SOURCE_OFF_MAP, TRIP_SOURCE_TABLE
-from gig.v1.job_service_pb2 import ChangeJobRequest, Dropoff, PlaceJobRequest, QuoteChangeRequest
+from gig.v1 import pb
 from tests.support.kit import HERE, LatLng, MarketHarness, north, place_at, spec, stop
 from tests.support.phones import PhoneBench
 from tests.support.river import RiverCity
@@ -28,13 +27,15 @@ COORDINATES = st.integers(-3_000, 3_000) | st.integers(-40_000, 40_000)
 
 
 def order(harness: MarketHarness, **more: object) -> None:
-    harness.do(Command(PlaceJobRequest(client_id="ann", spec=spec(**more)), item_id="job", **DESK))
+    harness.do(Command(pb.PlaceJobRequest(client_id="ann", spec=spec(**more)), item_id="job", **DESK))
 
 
 def redirect(harness: MarketHarness, place: LatLng, **caller: object) -> None:
     ids = {"client_id": "ann", "job_id": "job"}
-    harness.do(Command(QuoteChangeRequest(dropoff=Dropoff(place=place_at(place)), **ids), **caller))
-    harness.do(Command(ChangeJobRequest(change_id=harness.job().change.change_id, accept_late=True, **ids), **caller))
+    harness.do(Command(pb.QuoteChangeRequest(dropoff=pb.Dropoff(place=place_at(place)), **ids), **caller))
+    harness.do(
+        Command(pb.ChangeJobRequest(change_id=harness.job().change.change_id, accept_late=True, **ids), **caller)
+    )
 
 
 def route_on_square(start: tuple[int, int], end: tuple[int, int]) -> Route:
@@ -88,7 +89,7 @@ def test_the_part_outside_the_map_has_the_circuity_of_the_policy(pickup, route, 
     harness = MarketHarness(policy.load("plain"), roads=Roads(RiverCity(profiles=(Profile.CAR,)), routes=routes))
     order(harness, pickup=pickup, dropoff=AIRPORT)
     job = harness.job()
-    assert job.trip_source == TRIP_SOURCE_OFF_MAP
+    assert job.trip_source == pb.TRIP_SOURCE_OFF_MAP
     assert (job.trip_distance_metres, job.trip_duration.seconds) == pytest.approx((metres, seconds), abs=2)
 
 
@@ -98,9 +99,9 @@ def test_only_the_desk_moves_a_destination_off_the_map() -> None:
     with pytest.raises(InvalidField, match="ask the dispatch desk"):
         redirect(harness, AIRPORT)
     redirect(harness, AIRPORT, **DESK)
-    assert harness.job().trip_source == TRIP_SOURCE_OFF_MAP
+    assert harness.job().trip_source == pb.TRIP_SOURCE_OFF_MAP
     redirect(harness, north(-2_000), **DESK)
-    assert harness.job().trip_source == TRIP_SOURCE_TABLE
+    assert harness.job().trip_source == pb.TRIP_SOURCE_TABLE
 
 
 @pytest.mark.parametrize("preset", ["plain", "rides", "shared"])

@@ -15,40 +15,35 @@ from dispatcher.log.privacy.old_positions import LoggedPositions, PositionRewrit
 from dispatcher.market import Market, queries
 from geo.travel.models import Profile
 from geo.travel.roads.model import Roads, Route, RouteQuery
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.job_service_pb2 import ChangeJobRequest, Dropoff, PlaceJobRequest, QuoteChangeRequest, QuoteJobRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
-from gig.v1.transparency_service_pb2 import PLAUSIBILITY_CHECK_DURATION, ImplausibleFact
+from gig.v1 import pb
 from tests.support.kit import HERE, SECRET, LatLng, MarketHarness, north, place_at, spec, stop
 from tests.support.market.offers import why
 from tests.support.phones import PhoneBench
 from tests.support.river import EDGE_M, RiverCity
 
-CAR = types_pb.VEHICLE_TYPE_CAR
-BICYCLE = types_pb.VEHICLE_TYPE_BICYCLE
-FOOT = types_pb.VEHICLE_TYPE_FOOT
+CAR = pb.VEHICLE_TYPE_CAR
+BICYCLE = pb.VEHICLE_TYPE_BICYCLE
+FOOT = pb.VEHICLE_TYPE_FOOT
 ALL = tuple(Profile)
 # 1 km by the footbridge, 5 km by car.
 ACROSS = north(1_000)
 TO_THE_OTHER_BANK = RouteQuery(HERE, ACROSS, Profile.CAR)
 
 
-def city(preset: str | policy_pb.Policy = "plain", **roads: object) -> MarketHarness:
+def city(preset: str | pb.Policy = "plain", **roads: object) -> MarketHarness:
     chosen = policy.load(preset) if isinstance(preset, str) else preset
     return MarketHarness(chosen, roads=Roads(**{"table": RiverCity()} | roads))
 
 
-def far_reaching() -> policy_pb.Policy:
+def far_reaching() -> pb.Policy:
     chosen = policy.load("plain")
     chosen.matching.max_reach.seconds = 3_600
     chosen.travel.straight_line.circuity = 1.3
     return chosen
 
 
-def deliver(harness: MarketHarness, job_id: str = "job", **more: object) -> job_pb.Job:
-    return harness.place(job_id, kind=types_pb.JOB_KIND_DELIVERY, pickup_after=timestamp(harness.now), **more)
+def deliver(harness: MarketHarness, job_id: str = "job", **more: object) -> pb.Job:
+    return harness.place(job_id, kind=pb.JOB_KIND_DELIVERY, pickup_after=timestamp(harness.now), **more)
 
 
 @pytest.mark.parametrize("preset", ["plain", "shared", "delivery", "rides"])
@@ -95,7 +90,7 @@ def test_a_trip_is_priced_by_the_first_profile_that_it_allows(prepared, allowed,
 
 
 @pytest.mark.parametrize(
-    ("table", "source"), [(RiverCity(), job_pb.TRIP_SOURCE_TABLE), (None, job_pb.TRIP_SOURCE_STRAIGHT_LINE)]
+    ("table", "source"), [(RiverCity(), pb.TRIP_SOURCE_TABLE), (None, pb.TRIP_SOURCE_STRAIGHT_LINE)]
 )
 def test_a_price_is_marked_until_the_router_has_answered_every_leg(table, source) -> None:
     routes = {}
@@ -106,7 +101,7 @@ def test_a_price_is_marked_until_the_router_has_answered_every_leg(table, source
     assert missing == {TO_THE_OTHER_BANK}
     routes[TO_THE_OTHER_BANK] = Route(4_321, 600)
     routed = harness.place("second", dropoff=ACROSS)
-    assert (routed.trip_source, routed.trip_distance_metres) == (job_pb.TRIP_SOURCE_ROUTER, 4_321)
+    assert (routed.trip_source, routed.trip_distance_metres) == (pb.TRIP_SOURCE_ROUTER, 4_321)
     assert harness.place("third", stops=[stop(ACROSS)], dropoff=further).trip_source == source
     assert not MarketHarness().place().trip_source
 
@@ -154,7 +149,7 @@ def test_no_job_is_offered_to_a_vehicle_without_a_route_over_its_stops(preset: s
 def test_the_vehicle_of_the_policy_prices_the_jobs_that_it_can_carry(grams, vehicle, metres) -> None:
     chosen = policy.load("plain")
     chosen.travel.priced_vehicle = BICYCLE
-    job = deliver(city(chosen), dropoff=ACROSS, load=types_pb.Load(parcels=1, weight_grams=grams))
+    job = deliver(city(chosen), dropoff=ACROSS, load=pb.Load(parcels=1, weight_grams=grams))
     assert (job.priced_vehicle, job.trip_distance_metres) == (vehicle, metres)
 
 
@@ -163,11 +158,11 @@ def test_a_place_that_no_car_reaches_is_served_if_a_bicycle_can_carry_the_load(b
     harness = city(routes={TO_THE_OTHER_BANK: by_car})
     deliver(harness, dropoff=north(300))
     change = quote_dropoff(harness, ACROSS)
-    harness.do(Command(ChangeJobRequest(client_id="ann", job_id="job", change_id=change.change_id)))
+    harness.do(Command(pb.ChangeJobRequest(client_id="ann", job_id="job", change_id=change.change_id)))
     for job in harness.job(), deliver(harness, "new", dropoff=ACROSS):
         assert (job.priced_vehicle, job.trip_distance_metres) == (BICYCLE, 1_000)
     with pytest.raises(InvalidField, match=r"dropoff\.position"):
-        deliver(harness, "heavy", dropoff=ACROSS, load=types_pb.Load(weight_grams=150_000))
+        deliver(harness, "heavy", dropoff=ACROSS, load=pb.Load(weight_grams=150_000))
 
 
 def test_a_trip_that_no_round_could_plan_is_refused_whatever_the_router_says() -> None:
@@ -180,15 +175,15 @@ def test_a_trip_that_no_round_could_plan_is_refused_whatever_the_router_says() -
 def test_a_quote_of_the_table_holds_when_the_router_is_back(later: Route) -> None:
     routes: dict[RouteQuery, Route] = {}
     harness = city(routes=routes)
-    harness.do(Command(QuoteJobRequest(client_id="ann", spec=spec(dropoff=ACROSS)), item_id="job"))
+    harness.do(Command(pb.QuoteJobRequest(client_id="ann", spec=spec(dropoff=ACROSS)), item_id="job"))
     fare = harness.job().fare.total.minor_units
     routes[TO_THE_OTHER_BANK] = later
-    harness.do(Command(PlaceJobRequest(quote_id="job", client_id="ann")))
+    harness.do(Command(pb.PlaceJobRequest(quote_id="job", client_id="ann")))
     assert (harness.state(), harness.job().fare.total.minor_units) == ("QUEUED", fare)
 
 
-def quote_dropoff(harness: MarketHarness, place: LatLng) -> job_pb.JobChange:
-    harness.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", dropoff=Dropoff(place=place_at(place)))))
+def quote_dropoff(harness: MarketHarness, place: LatLng) -> pb.JobChange:
+    harness.do(Command(pb.QuoteChangeRequest(client_id="ann", job_id="job", dropoff=pb.Dropoff(place=place_at(place)))))
     return harness.job().change
 
 
@@ -203,7 +198,7 @@ def test_the_price_of_a_change_holds_when_the_router_fails_or_is_back(is_up_firs
     quoted = change.after.fare.total.minor_units
     routes.clear()
     routes.update({} if is_up_first else answers)
-    harness.do(Command(ChangeJobRequest(client_id="ann", job_id="job", change_id=change.change_id)))
+    harness.do(Command(pb.ChangeJobRequest(client_id="ann", job_id="job", change_id=change.change_id)))
     assert harness.job().fare.total.minor_units == quoted
 
 
@@ -241,13 +236,15 @@ def test_the_time_of_a_slow_vehicle_is_not_judged_by_the_fast_road_of_cars(walk_
     harness.market.use_roads(Roads(RiverCity(), routes={RouteQuery(HERE, far, Profile.CAR): Route(9_000, 400)}))
     harness.take(harness.market.decide_resumption(harness.now, secret=SECRET))
     harness.online(vehicle_type=FOOT)
-    harness.accept(kind=types_pb.JOB_KIND_DELIVERY, dropoff=far)
+    harness.accept(kind=pb.JOB_KIND_DELIVERY, dropoff=far)
     harness.progress("PICKED_UP")
     harness.drive(far, walk_s)
     facts = [
-        fact for event in harness.progress("COMPLETED") for _, fact in find_messages_with_paths(event, ImplausibleFact)
+        fact
+        for event in harness.progress("COMPLETED")
+        for _, fact in find_messages_with_paths(event, pb.ImplausibleFact)
     ]
-    assert any(fact.check == PLAUSIBILITY_CHECK_DURATION for fact in facts) == is_too_long
+    assert any(fact.check == pb.PLAUSIBILITY_CHECK_DURATION for fact in facts) == is_too_long
 
 
 def test_speed_factors_apply_to_the_table_and_to_the_router() -> None:
@@ -287,4 +284,4 @@ def test_a_log_without_its_legs_is_read_but_served_only_with_the_roads_of_its_po
         market.decide_resumption(harness.now, secret=SECRET)
     chosen.travel.roads.network = "atlantis"
     with pytest.raises(PolicyError, match=r"no road network 'atlantis' is loaded here \(loaded: river\)"):
-        harness.do(Command(SetPolicyRequest(policy=chosen, operator_id="op")))
+        harness.do(Command(pb.SetPolicyRequest(policy=chosen, operator_id="op")))

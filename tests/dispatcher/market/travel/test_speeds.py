@@ -13,21 +13,20 @@ from dispatcher.market import PositionDelta, queries
 from dispatcher.market.queries.logged_trips import extract_trips
 from dispatcher.market.state.travel_models import Vehicles
 from geo.travel.models import scalar_great_circle_m
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, north
 from tests.support.market.scheduling import HOUR, reserved, scheduled, scheduling
 from tests.support.phones import PhoneBench
 
-CAR = types_pb.VEHICLE_TYPE_CAR
-BICYCLE = types_pb.VEHICLE_TYPE_BICYCLE
-FOOT = types_pb.VEHICLE_TYPE_FOOT
-PARCEL = {"kind": types_pb.JOB_KIND_DELIVERY, "dropoff": north(2000)}
+CAR = pb.VEHICLE_TYPE_CAR
+BICYCLE = pb.VEHICLE_TYPE_BICYCLE
+FOOT = pb.VEHICLE_TYPE_FOOT
+PARCEL = {"kind": pb.JOB_KIND_DELIVERY, "dropoff": north(2000)}
 TRUSTED = "travel.trust_stated_speeds = true"
 BY_HOUR = f"travel.straight_line.speeds_mps = {[3.0 + hour for hour in range(24)]}"
 
 
-def plain(more: str = "") -> policy_pb.Policy:
+def plain(more: str = "") -> pb.Policy:
     return policy.parse(f'extends = "plain"\n{more}', "test")
 
 
@@ -66,7 +65,7 @@ def test_offers_plans_and_etas_are_at_the_couriers_speed(rules: str, profile: di
     assert (timestamp_us(expected.dropoff_time) - harness.now) / SECOND == pytest.approx(seconds + 45, abs=15)
 
 
-VEHICLES = st.sampled_from([number for number in types_pb.VehicleType.values() if number])
+VEHICLES = st.sampled_from([number for number in pb.VehicleType.values() if number])
 SPEEDS = st.sampled_from([1.4, 5.5]) | st.floats(0.5, 30)
 
 

@@ -17,9 +17,7 @@ from dispatcher.market import queries
 from dispatcher.market.queries.tracking import JobCouriers
 from geo.positions.live_index import LiveIndex, PositionUpdates
 from geo.positions.presence import Sightings
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import SetDestinationRequest
+from gig.v1 import pb
 from tests.support.kit import HERE, LatLng, MarketHarness, north, place_at, stop
 from tests.support.market.operations import AGREED, assign
 
@@ -44,7 +42,7 @@ class Street:
         now_ms = np.array([self.harness.now // 1000])
         self._index.update(PositionUpdates(np.array([number]), latitude, longitude, now_ms))
 
-    def seen(self, job_id: str = "job") -> job_pb.JobCourier | None:
+    def seen(self, job_id: str = "job") -> pb.JobCourier | None:
         """Return what the client of a job sees now."""
         shown = self._couriers.track([job_id], self.harness.now).get(job_id)
         return None if shown is None else shown.courier
@@ -65,7 +63,7 @@ def test_a_client_sees_the_position_vehicle_and_arrival_of_the_courier() -> None
     assert (courier.position.latitude, courier.position.longitude) == pytest.approx((40.7391, -73.9806), abs=1e-9)
     assert courier.accuracy_metres == 8
     assert timestamp_us(courier.position_time) == street.harness.now
-    assert courier.vehicle_type == types_pb.VEHICLE_TYPE_CAR
+    assert courier.vehicle_type == pb.VEHICLE_TYPE_CAR
     assert courier.stops_before == 0
     assert street.harness.now < timestamp_us(courier.expected_pickup_time) < timestamp_us(courier.expected_dropoff_time)
 
@@ -82,9 +80,9 @@ def test_the_place_where_a_shift_began_stays_coarse() -> None:
 
 def test_a_client_does_not_see_where_the_courier_stops_for_others() -> None:
     street = Street("shared")
-    street.harness.online(at=HOME, capacity=types_pb.Load(persons=4, parcels=8, weight_grams=100_000))
+    street.harness.online(at=HOME, capacity=pb.Load(persons=4, parcels=8, weight_grams=100_000))
     for job_id in ("a", "b"):
-        street.harness.place(job_id, kind=types_pb.JOB_KIND_DELIVERY)
+        street.harness.place(job_id, kind=pb.JOB_KIND_DELIVERY)
     street.harness.round()
     street.harness.answer(street.harness.job("a").offer_id)
     street.drive(ON_THE_WAY)
@@ -111,7 +109,7 @@ def test_a_client_does_not_see_the_door_of_the_client_before(metres: int, latitu
 def test_the_position_is_coarse_near_the_couriers_destination() -> None:
     street = Street()
     street.accept()
-    street.harness.do(Command(SetDestinationRequest(courier_id="bo", destination=place_at(ON_THE_WAY).position)))
+    street.harness.do(Command(pb.SetDestinationRequest(courier_id="bo", destination=place_at(ON_THE_WAY).position)))
 
     street.drive(ON_THE_WAY)
 
@@ -222,7 +220,7 @@ def test_a_link_shows_the_same_wherever_other_doors_are_in_their_cells(one: LatL
         for step, stop_id in [("ARRIVED", 0), ("PICKED_UP", 0), ("COMPLETED", 1)][:steps]:
             street.harness.progress(step, stop=stop_id)
         route = [*doors, *((latitude, -73.98) for latitude in np.linspace(40.73, 40.81, 80))]
-        seen = (job_pb.JobCourier(position=stop(at).place.position, accuracy_metres=8) for at in route)
+        seen = (pb.JobCourier(position=stop(at).place.position, accuracy_metres=8) for at in route)
         return [queries.courier_for_recipient(street.harness.market, street.harness.job(), courier) for courier in seen]
 
     views = shown(one)

@@ -14,10 +14,10 @@ from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.state.jobs import StopDelays
 from dispatcher.market.state.traffic import Traffic
 from geo.travel.models import scalar_great_circle_m
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, north
 
-TRIP = {"kind": types_pb.JOB_KIND_DELIVERY, "dropoff": north(3000)}
+TRIP = {"kind": pb.JOB_KIND_DELIVERY, "dropoff": north(3000)}
 TRIP_M = 1.2 * scalar_great_circle_m(*HERE, *north(3000))
 CAR_S = TRIP_M / 5.5
 
@@ -31,7 +31,7 @@ def drive_slowly(*factors: float, learns: bool = True) -> MarketHarness:
     return harness
 
 
-def accept_trip(harness: MarketHarness, vehicle: int = types_pb.VEHICLE_TYPE_CAR) -> list[float]:
+def accept_trip(harness: MarketHarness, vehicle: int = pb.VEHICLE_TYPE_CAR) -> list[float]:
     """Give a new courier the trip. Return its seconds according to the offer and to the courier's plan."""
     harness.online(vehicle_type=vehicle, skills=["bo"])
     harness.place(**TRIP, skills=["bo"])
@@ -57,7 +57,7 @@ def test_the_clients_eta_includes_the_slowdown_once() -> None:
 
 
 def test_slow_cars_do_not_slow_down_bicycles() -> None:
-    assert accept_trip(drive_slowly(1.5, 1.5), types_pb.VEHICLE_TYPE_BICYCLE)[0] == pytest.approx(TRIP_M / 4.2, abs=2)
+    assert accept_trip(drive_slowly(1.5, 1.5), pb.VEHICLE_TYPE_BICYCLE)[0] == pytest.approx(TRIP_M / 4.2, abs=2)
 
 
 def test_only_plans_differ_from_a_market_that_does_not_learn() -> None:

@@ -13,9 +13,7 @@ from dispatcher.core.errors import PolicyError
 from dispatcher.market import Market
 from dispatcher.market.queries.logged_trips import extract_trips
 from dispatcher.market.state.travel_models import build_travel_model
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1.courier_service_pb2 import ReportProgressRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1 import pb
 from tests.support.kit import HERE, THERE, MarketHarness, Phone
 
 FAR = (40.84, -73.93)
@@ -31,8 +29,8 @@ def test_a_trip_with_an_implausible_report_is_not_extracted(implausible) -> None
     for step, stop in (("ARRIVED", HERE), ("PICKED_UP", HERE), ("COMPLETED", THERE)):
         flagged.wait(300)
         seen = commands.PositionUpdate(*(FAR if step == implausible else stop), flagged.now)
-        progress = courier_pb.Progress(job_id="job", step=f"PROGRESS_STEP_{step}")
-        flagged.do(Command(ReportProgressRequest(courier_id="bo", progress=progress), live=Phone(seen)))
+        progress = pb.Progress(job_id="job", step=f"PROGRESS_STEP_{step}")
+        flagged.do(Command(pb.ReportProgressRequest(courier_id="bo", progress=progress), live=Phone(seen)))
         assert Market.restore(flagged.market.snapshot()).snapshot() == flagged.market.snapshot()
         assert Market.replay(flagged.log).snapshot() == flagged.market.snapshot()
         # The next step is decided by a market that has just been restored.
@@ -66,7 +64,7 @@ def test_a_road_network_that_is_not_loaded_is_refused_by_name() -> None:
     chosen = policy.load("plain")
     chosen.travel.roads.network = "atlantis"
     with pytest.raises(PolicyError, match="no road network 'atlantis' is loaded here"):
-        harness.do(Command(SetPolicyRequest(policy=chosen, operator_id="op")))
+        harness.do(Command(pb.SetPolicyRequest(policy=chosen, operator_id="op")))
 
 
 def test_speed_factors_change_the_times_of_a_road_network() -> None:

@@ -8,17 +8,17 @@ import pytest
 from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.measures import METRICS, Measures, Reading
 from dispatcher.measures.catalogue.automation.contests import Contests, reversal_rate
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from tests.dispatcher.measures.recomputed import Day
 
 
 def test_the_share_that_reviewers_overturned(day: Day, reading: Reading) -> None:
-    def contests(kind: str) -> list[transparency_pb.Review]:
+    def contests(kind: str) -> list[pb.Review]:
         reviews = [body.review for _, body in day.bodies(kind)]
-        return [review for review in reviews if review.kind == transparency_pb.REVIEW_KIND_CONTEST]
+        return [review for review in reviews if review.kind == pb.REVIEW_KIND_CONTEST]
 
     decided = contests("review_decided")
-    overturned = [review.outcome == transparency_pb.REVIEW_OUTCOME_OVERTURNED for review in decided]
+    overturned = [review.outcome == pb.REVIEW_OUTCOME_OVERTURNED for review in decided]
     answers = [timestamp_us(review.decide_time) - timestamp_us(review.open_time) for review in decided]
     assert reversal_rate(reading) == pytest.approx(
         {

@@ -10,9 +10,7 @@ from dispatcher.core.commands import Command
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.automation.decisions import Decisions, automation_rate, decisions
 from dispatcher.measures.report import compute_reading
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.rating_service_pb2 import RateJobRequest
+from gig.v1 import pb
 from tests.dispatcher.measures.recomputed import Day
 from tests.support.kit import MarketHarness
 from tests.support.market import changes
@@ -42,10 +40,10 @@ def expected(day: Day) -> Counter[str]:
     for _, body in day.bodies("standing_changed"):
         counts["standing/human" if body.change.decided_by else "standing/rule"] += 1
     for _, body in day.bodies("review_decided"):
-        upheld = body.review.outcome == transparency_pb.REVIEW_OUTCOME_UPHELD
-        if body.review.kind == transparency_pb.REVIEW_KIND_CONTEST:
+        upheld = body.review.outcome == pb.REVIEW_OUTCOME_UPHELD
+        if body.review.kind == pb.REVIEW_KIND_CONTEST:
             counts["contest/human"] += 1
-        elif body.review.kind == transparency_pb.REVIEW_KIND_RATING and upheld:
+        elif body.review.kind == pb.REVIEW_KIND_RATING and upheld:
             counts["exclusion/human"] += 1
 
     return +counts
@@ -75,7 +73,7 @@ def test_a_rating_without_its_decision_lowers_the_coverage() -> None:
     harness = MarketHarness()
     harness.online()
     harness.serve()
-    harness.do(Command(RateJobRequest(job_id="job", rater=1, rater_id="ann", stars=5)))
+    harness.do(Command(pb.RateJobRequest(job_id="job", rater=1, rater_id="ann", stars=5)))
     harness.wait(7 * 86_400)
     assert compute_coverage(compute_reading(harness.log)) == 1.0
     harness.log[-1].job_rated.rating.ClearField("decision_id")
@@ -100,7 +98,7 @@ def test_a_reservation_its_outcome_and_a_cancellation_are_decisions(confirms: bo
     if confirms:
         confirm(harness)
     until_pickup(harness, 10 * MINUTE)
-    harness.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
+    harness.do(Command(pb.CancelJobRequest(job_id="job", client_id="ann")))
     reading = compute_reading(harness.log)
     assert decisions(reading) == {"offer/solver": 1, "offer/rule": 1, "price/rule": 2}
     assert compute_coverage(reading) == 1.0

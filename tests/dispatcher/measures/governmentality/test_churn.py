@@ -8,7 +8,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.times import DAY_US
 from dispatcher.measures.catalogue.governmentality.churn import exits
 from dispatcher.measures.report import compute_reading
-from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness
 
 
@@ -17,7 +17,7 @@ def work_an_hour(harness: MarketHarness, *names: str) -> None:
         harness.online(name)
     harness.wait(3600)
     for name in names:
-        harness.do(Command(GoOfflineRequest(courier_id=name)))
+        harness.do(Command(pb.GoOfflineRequest(courier_id=name)))
 
 
 def test_a_courier_not_seen_for_28_days_has_left_and_one_who_came_back_has_not() -> None:

@@ -10,13 +10,13 @@ import pytest
 from dispatcher.core.times import HOUR_US
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.governmentality.nudges import nudges
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from tests.dispatcher.measures.recomputed import Day
 
 
 @pytest.mark.full
 def test_followed_nudges_and_earnings_afterwards(day: Day, reading: Reading) -> None:
-    names = {n: name.removeprefix("NUDGE_OUTCOME_").lower() for name, n in courier_pb.NudgeOutcome.items()}
+    names = {n: name.removeprefix("NUDGE_OUTCOME_").lower() for name, n in pb.NudgeOutcome.items()}
     closed = [(at, body.courier_id, names[body.outcome]) for at, body in day.bodies("nudge_closed")]
     found = nudges(reading)
     for name in ("followed", "not_followed"):

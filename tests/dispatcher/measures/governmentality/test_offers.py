@@ -12,13 +12,13 @@ from dispatcher.measures import METRICS, Measures, Reading
 from dispatcher.measures.catalogue.governmentality.offer_terms import CompleteOffers, time_to_answer
 from dispatcher.measures.catalogue.governmentality.offers import OUTCOMES, offer_frequency, offers
 from dispatcher.measures.report import compute_reading
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from tests.dispatcher.measures.recomputed import ACCEPTED, DECLINED, Day
 from tests.support.kit import MarketHarness
 
 
 def test_outcomes_of_closed_offers(day: Day, reading: Reading) -> None:
-    names = {number: name.removeprefix("OFFER_OUTCOME_").lower() for name, number in courier_pb.OfferOutcome.items()}
+    names = {number: name.removeprefix("OFFER_OUTCOME_").lower() for name, number in pb.OfferOutcome.items()}
     outcomes = Counter(names[body.outcome] for _, body in day.bodies("offer_answered"))
     assert offers(reading) == {outcome: outcomes[outcome] for outcome in OUTCOMES}
 

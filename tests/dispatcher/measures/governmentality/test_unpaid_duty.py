@@ -13,7 +13,7 @@ from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import queries
 from dispatcher.measures import Measures, Reading
 from dispatcher.measures.records.couriers import TimeSpent
-from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness
 
 
@@ -92,6 +92,6 @@ def test_driving_to_a_job_whose_cancellation_pays_is_paid() -> None:
     harness = MarketHarness()
     harness.assign()
     harness.wait(200)
-    harness.do(Command(CancelJobRequest(job_id="job", client_id="ann")))
+    harness.do(Command(pb.CancelJobRequest(job_id="job", client_id="ann")))
     assert harness.log[-1].job_cancelled.postings.legs
     assert time_of_bo(harness).unpaid_driving_us == 0

@@ -10,7 +10,7 @@ from dispatcher.core.times import SECOND
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.governmentality.waiting import idle_periods, long_days
 from dispatcher.measures.report import compute_reading
-from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1 import pb
 from tests.dispatcher.measures.recomputed import WAITING, Day
 from tests.support.kit import MarketHarness
 
@@ -38,5 +38,5 @@ def test_a_long_shift_is_counted_when_it_ends() -> None:
     harness.online("bo")
     harness.wait(11 * 3600)
     assert long_days(compute_reading(harness.log)) == {"8h": 0, "10h": 0, "12h": 0}
-    harness.do(Command(GoOfflineRequest(courier_id="bo")))
+    harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     assert long_days(compute_reading(harness.log)) == {"8h": 1, "10h": 1, "12h": 0}

@@ -9,11 +9,11 @@ from hypothesis import strategies as st
 
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.monetisation.pay_coupling import Moments, pay_coupling
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from tests.dispatcher.measures.recomputed import Day
 
 
-@pytest.mark.parametrize(("kind", "name"), [(types_pb.JOB_KIND_RIDE, "ride"), (types_pb.JOB_KIND_DELIVERY, "delivery")])
+@pytest.mark.parametrize(("kind", "name"), [(pb.JOB_KIND_RIDE, "ride"), (pb.JOB_KIND_DELIVERY, "delivery")])
 def test_pay_coupling_is_r_squared_of_pay_on_minutes_and_kilometres(
     day: Day, reading: Reading, kind: int, name: str
 ) -> None:

@@ -5,8 +5,7 @@ from __future__ import annotations
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.measures.report import compute_reading
-from gig.v1.courier_service_pb2 import GoOfflineRequest
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from gig.v1 import pb
 from tests.support.kit import MarketHarness
 
 
@@ -21,11 +20,11 @@ def test_the_first_top_up_of_a_new_floor_does_not_raise_the_pay_of_earlier_days(
             harness.online(courier_id)
         harness.wait(3600)
         for courier_id in crew:
-            harness.do(Command(GoOfflineRequest(courier_id=courier_id)))
+            harness.do(Command(pb.GoOfflineRequest(courier_id=courier_id)))
         harness.wait(23 * 3600)
 
     work_an_hour()
-    harness.do(Command(SetPolicyRequest(policy=with_floor, operator_id="olu")))
+    harness.do(Command(pb.SetPolicyRequest(policy=with_floor, operator_id="olu")))
     work_an_hour()
 
     pairs = [courier.under_both_policies() for courier in compute_reading(harness.log).records.couriers.values()]

@@ -10,7 +10,7 @@ import pytest
 from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.qualification.areas import area_disparity
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from load_tests.simulation.busy_market import CENTRE
 from tests.dispatcher.measures.recomputed import ACCEPTED, Day, half
 
@@ -24,7 +24,7 @@ def test_the_highest_area_is_divided_by_the_lowest(day: Day, reading: Reading) -
     for at, body in day.bodies("job_picked_up"):
         waits[area[body.job_id]].append((at - timestamp_us(day.jobs[body.job_id].place_time)) / SECOND)
     for _, body in day.bodies("job_rated"):
-        if body.rating.rater == job_pb.ACTOR_CLIENT:
+        if body.rating.rater == pb.ACTOR_CLIENT:
             stars[area[body.rating.job_id]].append(body.rating.stars)
     for job, _, pay, _ in day.completed():
         earned[area[job.job_id]] += pay

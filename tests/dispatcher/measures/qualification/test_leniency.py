@@ -10,7 +10,7 @@ import pytest
 from dispatcher.core.times import SECOND, duration_us, timestamp_us
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.qualification.leniency import rater_leniency
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from ratings.book import Rated, RatingBook, ScoreRules
 from tests.dispatcher.measures.recomputed import Day
 
@@ -32,7 +32,7 @@ def test_scores_with_and_without_the_correction(day: Day, reading: Reading) -> N
     for at, body in sorted(events, key=lambda pair: (pair[0], pair[1].rating.job_id)):
         rating = body.rating
         revised = hasattr(body, "review_id")
-        if rating.rater != job_pb.ACTOR_CLIENT:
+        if rating.rater != pb.ACTOR_CLIENT:
             continue
 
         given_s = (max(timestamp_us(rating.rate_time), timestamp_us(rating.release_time)) if revised else at) / SECOND

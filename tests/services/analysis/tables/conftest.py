@@ -11,7 +11,7 @@ from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log.files import open_log, write_event
 from dispatcher.log.store import open_pool
 from dispatcher.market import queries
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from load_tests.simulation.busy_market import BusyMarket
 from services.local.postgres import EmbeddedPostgres
 from services.worker.recovery.restoring import restore
@@ -25,7 +25,7 @@ MARKET = "busy"
 
 
 @pytest.fixture(scope="session")
-def busy_log(size: Size) -> list[events_pb.Event]:
+def busy_log(size: Size) -> list[pb.Event]:
     """Return the log of a busy hour, in which an operator has intervened and a reviewer has decided."""
     market = MarketHarness.after(
         log_of(BusyMarket(couriers=size(15, 40), jobs_an_hour=size(200, 700), hours=0.6), size)
@@ -61,7 +61,7 @@ def serve_stops(market: MarketHarness) -> None:
 
 
 @pytest.fixture(scope="session")
-def log_file(busy_log: list[events_pb.Event], tmp_path_factory: pytest.TempPathFactory) -> Path:
+def log_file(busy_log: list[pb.Event], tmp_path_factory: pytest.TempPathFactory) -> Path:
     path = tmp_path_factory.mktemp("log") / "busy.log.gz"
     with open_log(path, "wb") as file:
         for event in busy_log:
@@ -70,7 +70,7 @@ def log_file(busy_log: list[events_pb.Event], tmp_path_factory: pytest.TempPathF
 
 
 @pytest.fixture(scope="session")
-async def database(postgres: EmbeddedPostgres, busy_log: list[events_pb.Event]) -> str:
+async def database(postgres: EmbeddedPostgres, busy_log: list[pb.Event]) -> str:
     """Return the URL of a database of its own with this market."""
     connection = await asyncpg.connect(postgres.dsn)
     await connection.execute("CREATE DATABASE tables")

@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import Any
 
 from dispatcher.core.times import EARLIEST_US, LATEST_US
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from services.analysis.tables import decoding
 from services.analysis.tables.decoding import Decoder
 
 
 def decoded(path: str, *jobs: dict[str, Any], each: str = "") -> list[Any]:
-    records = [job_pb.Job(**job).SerializeToString() for job in jobs]
-    arrays, _ = Decoder(job_pb.Job, {"column": path}, each).decode(records)
+    records = [pb.Job(**job).SerializeToString() for job in jobs]
+    arrays, _ = Decoder(pb.Job, {"column": path}, each).decode(records)
     values: list[Any] = arrays["column"].to_pylist()
     return values
 
@@ -23,7 +23,7 @@ def test_a_field_of_an_absent_message_is_null_and_that_of_an_empty_one_is_zero()
 
 def test_empty_texts_and_enums_without_a_known_value_are_null() -> None:
     assert decoded("courier_id", {}, {"courier_id": "ada"}) == [None, "ada"]
-    assert decoded("state", {}, {"state": 999}, {"state": job_pb.JOB_STATE_QUEUED}) == [None, None, "queued"]
+    assert decoded("state", {}, {"state": 999}, {"state": pb.JOB_STATE_QUEUED}) == [None, None, "queued"]
 
 
 def test_a_removed_position_is_null_and_one_on_the_equator_is_not() -> None:
@@ -58,7 +58,7 @@ def test_a_job_goes_to_the_last_attempt_at_its_dropoff_and_a_removed_stop_has_no
             (3, "RETURN", "OPEN", 0, 10),
         )
     ]
-    tables = decoding.decode_jobs([job_pb.Job(stops=some).SerializeToString() for some in (stops, [], stops[:2])])
+    tables = decoding.decode_jobs([pb.Job(stops=some).SerializeToString() for some in (stops, [], stops[:2])])
     assert tables["jobs"]["dropoff_latitude"].to_pylist() == [30, None, 20]
     rows = zip(*(tables["stops"][name].to_pylist()[:4] for name in ("stop", "number", "failed")), strict=True)
     assert [*rows] == [("pickup", 0, False), ("dropoff", 0, True), ("second_attempt", 2, True), ("return", 3, False)]

@@ -14,7 +14,7 @@ from typer.testing import CliRunner
 from dispatcher.core.messages import copy_message
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.log.files import write_log
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from services.analysis.tables.catalogue import CATALOGUE
 from services.analysis.tables.files import output_folder
 from services.cli.main import app
@@ -54,7 +54,7 @@ def test_pseudonyms_replace_every_person(tables: Path, pseudonymised: Path) -> N
     assert people & shown == set()
 
 
-def test_the_money_in_the_tables_equals_the_ledger(tables: Path, busy_log: list[events_pb.Event]) -> None:
+def test_the_money_in_the_tables_equals_the_ledger(tables: Path, busy_log: list[pb.Event]) -> None:
     ledger, faults = check_ledger(busy_log)
     accounts = Counter[str]()
     lines = Counter[str]()
@@ -140,7 +140,7 @@ def test_earlier_tables_are_replaced_and_other_files_are_not(log_file: Path, tmp
     assert (out / "notes.txt").read_text("utf-8") == "mine"
 
 
-def test_a_log_that_the_market_refuses_leaves_no_folder(busy_log: list[events_pb.Event], tmp_path: Path) -> None:
+def test_a_log_that_the_market_refuses_leaves_no_folder(busy_log: list[pb.Event], tmp_path: Path) -> None:
     damaged = copy_message(next(event for event in busy_log if event.HasField("job_completed")))
     damaged.job_completed.job_id = "unknown"
     write_log(tmp_path / "damaged.log", [*busy_log[: damaged.sequence - 1], damaged, *busy_log[damaged.sequence :]])

@@ -13,7 +13,7 @@ import pytest
 
 from dispatcher.core.errors import NotServed
 from dispatcher.core.roles import Role
-from gig.v1.job_service_pb2 import GetJobRequest
+from gig.v1 import pb
 from services.calls.bus import MarketEntry
 from services.calls.call import Call
 from services.calls.caller import ALL_MARKETS, Caller
@@ -102,7 +102,7 @@ async def cluster(echo: Echo) -> AsyncIterator[tuple[Network, Callable[..., asyn
 
     def call(seconds_left: float | None = None) -> asyncio.Task[bytes]:
         now_s = asyncio.get_running_loop().time()
-        request = GetJobRequest(job_id="7")
+        request = pb.GetJobRequest(job_id="7")
         made = Call("JobService/GetJob", ANNA, request, seconds_left=seconds_left, market="paris", arrived_s=now_s)
         return asyncio.create_task(router.Router(edge).respond(made))
 

@@ -8,13 +8,12 @@ from typing import Any
 import pytest
 
 from dispatcher.core.errors import NotServed
-from gig.v1 import bus_pb2 as bus_pb
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.cluster.bus.edge_side import OutgoingConnection, OutgoingStream
 from services.cluster.bus.worker_side import IncomingConnection
 from tests.support.echo import App, Echo
 
-ANSWER = bus_pb.WORKER_FRAME_KIND_ANSWER
+ANSWER = pb.WORKER_FRAME_KIND_ANSWER
 
 
 def ignore(*_arguments: Any, **_named: Any) -> None:
@@ -24,7 +23,7 @@ def ignore(*_arguments: Any, **_named: Any) -> None:
 async def test_a_stream_of_answers_ends_at_a_gap() -> None:
     stream = OutgoingStream("paris", 1, ignore)
     for order in (1, 3):
-        stream.receive(bus_pb.WorkerFrame(number=1, kind=ANSWER, order=order, body=str(order).encode()))
+        stream.receive(pb.WorkerFrame(number=1, kind=ANSWER, order=order, body=str(order).encode()))
     responses = stream.responses()
     assert await anext(responses) == b"1"
     with pytest.raises(NotServed):
@@ -33,8 +32,8 @@ async def test_a_stream_of_answers_ends_at_a_gap() -> None:
 
 async def test_a_stream_of_answers_does_not_end_in_order_if_the_last_one_is_missing() -> None:
     stream = OutgoingStream("paris", 1, ignore)
-    stream.receive(bus_pb.WorkerFrame(number=1, kind=ANSWER, order=1, body=b"1"))
-    stream.receive(bus_pb.WorkerFrame(number=1, kind=bus_pb.WORKER_FRAME_KIND_END, order=2))
+    stream.receive(pb.WorkerFrame(number=1, kind=ANSWER, order=1, body=b"1"))
+    stream.receive(pb.WorkerFrame(number=1, kind=pb.WORKER_FRAME_KIND_END, order=2))
     responses = stream.responses()
     assert await anext(responses) == b"1"
     with pytest.raises(NotServed):
@@ -44,29 +43,29 @@ async def test_a_stream_of_answers_does_not_end_in_order_if_the_last_one_is_miss
 async def test_a_couriers_stream_begins_again_if_a_message_to_the_app_is_missing() -> None:
     app = App()
     connection = OutgoingConnection("paris", 1, ignore, app, ignore)
-    body = courier_pb.ConnectResponse(welcome=courier_pb.Welcome()).SerializeToString()
+    body = pb.ConnectResponse(welcome=pb.Welcome()).SerializeToString()
     for order in (1, 3):
-        connection.receive(bus_pb.WorkerFrame(number=1, kind=ANSWER, order=order, body=body))
-    assert isinstance(await app.received.get(), courier_pb.ConnectResponse)
+        connection.receive(pb.WorkerFrame(number=1, kind=ANSWER, order=order, body=body))
+    assert isinstance(await app.received.get(), pb.ConnectResponse)
     assert isinstance(await app.received.get(), NotServed)
 
 
 async def test_a_worker_asks_for_a_new_beginning_if_a_message_of_the_app_is_missing() -> None:
-    sent: asyncio.Queue[bus_pb.WorkerFrame] = asyncio.Queue()
-    hello = courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id="bo")).SerializeToString()
-    first = bus_pb.EdgeFrame(
-        number=7, kind=bus_pb.EDGE_FRAME_KIND_CONNECT, method="CourierService/Connect", role="courier", body=hello
+    sent: asyncio.Queue[pb.WorkerFrame] = asyncio.Queue()
+    hello = pb.ConnectRequest(hello=pb.Hello(courier_id="bo")).SerializeToString()
+    first = pb.EdgeFrame(
+        number=7, kind=pb.EDGE_FRAME_KIND_CONNECT, method="CourierService/Connect", role="courier", body=hello
     )
     echo = Echo()
 
-    def send(frame: bus_pb.WorkerFrame, **_patience: bool) -> None:
+    def send(frame: pb.WorkerFrame, **_patience: bool) -> None:
         sent.put_nowait(frame)
 
     stream = IncomingConnection(echo, first, send)
     serving = asyncio.create_task(stream.run())
-    offline = courier_pb.ConnectRequest(number=2, go_offline=courier_pb.GoOffline()).SerializeToString()
-    stream.receive(bus_pb.EdgeFrame(number=7, kind=bus_pb.EDGE_FRAME_KIND_MESSAGE, order=2, body=offline))
+    offline = pb.ConnectRequest(number=2, go_offline=pb.GoOffline()).SerializeToString()
+    stream.receive(pb.EdgeFrame(number=7, kind=pb.EDGE_FRAME_KIND_MESSAGE, order=2, body=offline))
     await serving
     kinds = [sent.get_nowait().kind for _ in range(sent.qsize())]
-    assert kinds == [ANSWER, bus_pb.WORKER_FRAME_KIND_MOVED]
+    assert kinds == [ANSWER, pb.WORKER_FRAME_KIND_MOVED]
     assert echo.connections[0].closed.is_set()

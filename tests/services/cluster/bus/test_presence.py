@@ -5,7 +5,7 @@ from __future__ import annotations
 from nats.aio.client import Client
 from nats.aio.msg import Msg
 
-from gig.v1 import bus_pb2 as bus_pb
+from gig.v1 import pb
 from services.cluster.bus import subjects
 from services.cluster.bus.presence import (
     COLLECTION_SILENCE_S,
@@ -22,7 +22,7 @@ async def listed(silence_s: float, **presence: bool) -> list[str]:
     clock = iter((0.0, silence_s, silence_s))
     processes = Processes(lambda: next(clock))
     for role, more in (("edge", presence), ("worker", {})):
-        heartbeat = bus_pb.Presence(process_id=f"{role}-1", role=role, **more)
+        heartbeat = pb.Presence(process_id=f"{role}-1", role=role, **more)
         subject = subjects.presence(role, f"{role}-1")
         await processes.hear(Msg(_client=Client(), subject=subject, data=heartbeat.SerializeToString()))
     return [found.process_id for found in processes.list_known()]
@@ -49,7 +49,7 @@ class Clock:
 def test_a_process_without_heartbeats_is_lost_after_the_limit() -> None:
     clock = Clock()
     peers = Peers(clock)
-    peers.add(bus_pb.Presence(process_id="worker-1"))
+    peers.add(pb.Presence(process_id="worker-1"))
     lost_s = []
     while not lost_s:
         clock.now_s += HEARTBEAT_INTERVAL_S
@@ -60,7 +60,7 @@ def test_a_process_without_heartbeats_is_lost_after_the_limit() -> None:
 def test_others_are_not_lost_because_this_process_was_too_busy_to_read_their_heartbeats() -> None:
     clock = Clock()
     peers = Peers(clock)
-    peers.add(bus_pb.Presence(process_id="worker-1"))
+    peers.add(pb.Presence(process_id="worker-1"))
     clock.now_s += 10 * SILENCE_S
     assert not [*peers.remove_silent()]
     assert list(peers.present) == ["worker-1"]
@@ -69,7 +69,7 @@ def test_others_are_not_lost_because_this_process_was_too_busy_to_read_their_hea
 def test_a_process_that_has_announced_a_garbage_collection_gets_more_time() -> None:
     clock = Clock()
     peers = Peers(clock)
-    peers.add(bus_pb.Presence(process_id="worker-1", is_collecting=True))
+    peers.add(pb.Presence(process_id="worker-1", is_collecting=True))
     while not list(peers.remove_silent()):
         clock.now_s += HEARTBEAT_INTERVAL_S
     assert clock.now_s == COLLECTION_SILENCE_S + HEARTBEAT_INTERVAL_S

@@ -13,10 +13,7 @@ from hypothesis import strategies as st
 from dispatcher.core.errors import InvalidField, NotAllowed, NotFound, NotServed
 from dispatcher.core.ids import TOKEN_BYTES, encode_id, parse_market_id
 from dispatcher.core.roles import Role
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.calls.bus import MarketEntry
 from services.calls.call import Call
 from services.calls.caller import ALL_MARKETS, Caller
@@ -45,36 +42,36 @@ def call(request: Message, market: str = "", markets: Collection[str] = (ALL_MAR
     return Call("Service/Method", Caller(Role.CLIENT, "anna", markets=frozenset(markets)), request, market=market)
 
 
-def quote(latitude: float, longitude: float) -> job_service_pb.QuoteJobRequest:
-    pickup = types_pb.Place(position=types_pb.Position(latitude=latitude, longitude=longitude))
-    return job_service_pb.QuoteJobRequest(spec=job_pb.JobSpec(pickup=pickup))
+def quote(latitude: float, longitude: float) -> pb.QuoteJobRequest:
+    pickup = pb.Place(position=pb.Position(latitude=latitude, longitude=longitude))
+    return pb.QuoteJobRequest(spec=pb.JobSpec(pickup=pickup))
 
 
 def test_the_only_market_gets_every_call() -> None:
     only = {"paris": MARKETS["paris"]}
-    assert choose_market(call(job_service_pb.ListJobsRequest(client_id="anna")), only) == "paris"
+    assert choose_market(call(pb.ListJobsRequest(client_id="anna")), only) == "paris"
     assert choose_market(call(quote(0.0, 0.0)), only) == "paris"  # the market itself refuses the position
 
 
 def test_the_named_market_gets_the_call() -> None:
-    assert choose_market(call(job_service_pb.ListJobsRequest(client_id="anna"), "lyon"), MARKETS) == "lyon"
+    assert choose_market(call(pb.ListJobsRequest(client_id="anna"), "lyon"), MARKETS) == "lyon"
     assert choose_market(call(quote(48.5, 2.5), "lyon"), MARKETS) == "lyon"
 
 
 def test_an_unknown_market_is_refused_with_the_known_ones() -> None:
     with pytest.raises(NotFound, match="there is no market 'pari'; there are lyon, new-york, paris"):
-        choose_market(call(job_service_pb.ListJobsRequest(), "pari"), MARKETS)
+        choose_market(call(pb.ListJobsRequest(), "pari"), MARKETS)
     with pytest.raises(NotFound, match=r"there is no market 'x{50}…'; there are lyon"):
-        choose_market(call(job_service_pb.ListJobsRequest(), "x" * 5000), MARKETS)
+        choose_market(call(pb.ListJobsRequest(), "x" * 5000), MARKETS)
 
 
 @pytest.mark.parametrize("market_id", MARKETS)
 def test_an_id_of_a_record_names_its_market(market_id: str) -> None:
     record_id = encode_id(market_id, TOKEN)
     requests = [
-        job_service_pb.GetJobRequest(job_id=record_id),
-        job_service_pb.PlaceJobRequest(client_id="anna", quote_id=record_id),
-        courier_pb.AnswerOfferRequest(answer=courier_pb.OfferAnswer(offer_id=record_id)),
+        pb.GetJobRequest(job_id=record_id),
+        pb.PlaceJobRequest(client_id="anna", quote_id=record_id),
+        pb.AnswerOfferRequest(answer=pb.OfferAnswer(offer_id=record_id)),
     ]
     assert [choose_market(call(request), MARKETS) for request in requests] == [market_id] * 3
 
@@ -103,17 +100,17 @@ def test_a_pickup_in_two_service_areas_needs_a_name() -> None:
 
 def test_a_call_without_any_hint_must_name_its_market() -> None:
     with pytest.raises(InvalidField, match=r"gig-market: .*specify one in the metadata \(lyon, new-york, paris\)"):
-        choose_market(call(job_service_pb.ListJobsRequest(client_id="anna")), MARKETS)
+        choose_market(call(pb.ListJobsRequest(client_id="anna")), MARKETS)
 
 
 def test_an_id_of_no_market_is_named_in_the_error() -> None:
     with pytest.raises(InvalidField, match="no market contains the ID 'pariss-1': specify one in the metadata"):
-        choose_market(call(job_service_pb.GetJobRequest(job_id="pariss-1")), MARKETS)
+        choose_market(call(pb.GetJobRequest(job_id="pariss-1")), MARKETS)
 
 
 def test_without_any_market_the_call_can_be_tried_again() -> None:
     with pytest.raises(NotServed):
-        choose_market(call(job_service_pb.ListJobsRequest()), {})
+        choose_market(call(pb.ListJobsRequest()), {})
 
 
 @given(st.from_regex(r"[A-Za-z0-9._-]{1,64}", fullmatch=True), st.binary(min_size=TOKEN_BYTES, max_size=TOKEN_BYTES))
@@ -123,7 +120,7 @@ def test_every_id_names_its_market(market_id: str, token: bytes) -> None:
 
 @given(st.text(max_size=64))
 def test_any_text_as_an_id_names_a_known_market_or_none(text: str) -> None:
-    request = job_service_pb.GetJobRequest(job_id=text.encode("utf-8", "replace").decode())
+    request = pb.GetJobRequest(job_id=text.encode("utf-8", "replace").decode())
     with pytest.raises(InvalidField):
         choose_market(call(request), MARKETS)
 
@@ -135,8 +132,8 @@ NAMES = st.sampled_from([*MARKETS, "rome"])
     served=st.sets(st.sampled_from([*MARKETS]), min_size=1),
     claimed=st.sets(NAMES),
     wanted=NAMES | st.just(""),
-    request=st.sampled_from([quote(48.5, 2.5), quote(45.5, 4.5), job_service_pb.ListJobsRequest()])
-    | NAMES.map(lambda name: job_service_pb.GetJobRequest(job_id=encode_id(name, TOKEN))),
+    request=st.sampled_from([quote(48.5, 2.5), quote(45.5, 4.5), pb.ListJobsRequest()])
+    | NAMES.map(lambda name: pb.GetJobRequest(job_id=encode_id(name, TOKEN))),
 )
 def test_a_call_reaches_only_markets_that_its_token_names(served, claimed, wanted, request) -> None:
     valid_in = served & claimed if claimed or len(served) > 1 else served

@@ -12,7 +12,7 @@ from prometheus_client import CollectorRegistry
 
 from dispatcher.core.errors import NotServed
 from dispatcher.core.roles import Role
-from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import pb
 from services.calls.bus import MarketEntry, MemoryBus
 from services.calls.call import Call
 from services.calls.caller import ALL_MARKETS, Caller, make_visitor
@@ -28,7 +28,7 @@ from services.edge.serve import ContractMethod
 from tests.support.echo import Echo
 
 ANNA = Caller(Role.CLIENT, "anna", markets=frozenset({ALL_MARKETS}))
-REQUEST = job_service_pb.GetJobRequest(job_id="7")
+REQUEST = pb.GetJobRequest(job_id="7")
 
 
 def get(market_id: str, seconds_left: float | None = None) -> Call[Any]:

@@ -15,9 +15,7 @@ from aiohttp import web
 from dispatcher.core.commands import CheckDue, Command
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import queries
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1.job_service_pb2 import PlaceJobRequest
-from gig.v1.oversight_service_pb2 import OpenReviewRequest, SetPolicyRequest
+from gig.v1 import pb
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.runtime.clock import MarketClock
@@ -36,14 +34,12 @@ def list_of(market: BrokenMarket) -> Callable[[], Any]:
     unused: Any = None
     service = OversightService(market.host.overview, unused, unused)
 
-    async def items() -> dict[str, oversight_pb.AttentionItem]:
-        request = oversight_pb.ListAttentionRequest()
+    async def items() -> dict[str, pb.AttentionItem]:
+        request = pb.ListAttentionRequest()
         answer = await service.list_attention(
             Call("OversightService/ListAttention", Caller("operator", "olu"), request)
         )
-        return {
-            oversight_pb.AttentionKind.Name(item.kind).removeprefix("ATTENTION_KIND_"): item for item in answer.items
-        }
+        return {pb.AttentionKind.Name(item.kind).removeprefix("ATTENTION_KIND_"): item for item in answer.items}
 
     return items
 
@@ -52,8 +48,8 @@ async def test_a_long_wait_is_explained_and_a_broken_promise_is_more_urgent(pool
     async with broken_market(pool) as market:
         items = list_of(market)
         promised = spec(dropoff_before=timestamp(market.clock.now() + 1200 * SECOND))
-        await market.do(Command(PlaceJobRequest(client_id="ann", spec=promised), item_id="promised"))
-        await market.do(Command(PlaceJobRequest(client_id="di", spec=spec()), item_id="waiting"))
+        await market.do(Command(pb.PlaceJobRequest(client_id="ann", spec=promised), item_id="promised"))
+        await market.do(Command(pb.PlaceJobRequest(client_id="di", spec=spec()), item_id="waiting"))
         market.clock.wait(299)
         assert await items() == {}
         market.clock.wait(2)
@@ -73,7 +69,7 @@ async def test_an_unserved_booking_is_listed_from_its_time_and_after_it_has_expi
         booking = spec(
             pickup_after=timestamp(now_us + HOUR * SECOND), dropoff_before=timestamp(now_us + 2 * HOUR * SECOND)
         )
-        await market.do(Command(PlaceJobRequest(client_id="ann", spec=booking), item_id="booking"))
+        await market.do(Command(pb.PlaceJobRequest(client_id="ann", spec=booking), item_id="booking"))
 
         for wait_s, kinds in (
             (HOUR - 600, ["NO_VEHICLE"]),
@@ -91,7 +87,7 @@ async def test_an_unserved_booking_is_listed_from_its_time_and_after_it_has_expi
 
 async def test_an_assignment_that_nobody_confirms_is_listed(pool) -> None:
     async with broken_market(pool) as market:
-        change = SetPolicyRequest(operator_id="olu", policy=queries.policy(market.host.market))
+        change = pb.SetPolicyRequest(operator_id="olu", policy=queries.policy(market.host.market))
         change.policy.employment.hourly_wage = 1450
         await market.do(Command(change))
         await market.online(1)
@@ -120,7 +116,7 @@ async def test_a_review_is_in_the_list_before_its_deadline(pool) -> None:
     async with broken_market(pool) as market:
         items = list_of(market)
         await market.online(1)
-        await market.do(Command(OpenReviewRequest(operator_id="olu", subject_id="c0", statement="a complaint")))
+        await market.do(Command(pb.OpenReviewRequest(operator_id="olu", subject_id="c0", statement="a complaint")))
         assert "REVIEW_DUE" not in await items()
         (review,) = queries.reviews(market.host.market).values()
         market.clock.at_us = review.answer_by_time.ToMicroseconds() - 47 * HOUR * SECOND

@@ -7,10 +7,7 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core.times import SECOND, duration_us, timestamp, timestamp_us
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import pay_service_pb2 as pay_pb
+from gig.v1 import pb
 from services.ingest.device_clocks import LOGGED_EVERY_MS
 from services.ingest.intake import EVERY_MS
 from tests.support.hand_market import HandMarket, hand_market
@@ -48,7 +45,7 @@ async def ride_without_connection(market: HandMarket, courier_id: str, path: lis
     await market.pass_(OFFLINE_S)
 
     await bo.hello()
-    batch = courier_pb.LocationBatch(
+    batch = pb.LocationBatch(
         latitudes=[place[0] for _, place in path],
         longitudes=[place[1] for _, place in path],
         start_time=timestamp(picked_up_us),
@@ -57,14 +54,12 @@ async def ride_without_connection(market: HandMarket, courier_id: str, path: lis
     )
     await bo.send(locations=batch)
     ended_us = picked_up_us + round(RIDE_S * SECOND)
-    step = courier_pb.Progress(
-        job_id=job_id, step=courier_pb.PROGRESS_STEP_COMPLETED, occurred_time=timestamp(ended_us)
-    )
+    step = pb.Progress(job_id=job_id, step=pb.PROGRESS_STEP_COMPLETED, occurred_time=timestamp(ended_us))
     await bo.done(progress=step)
     return bo, job_id, picked_up_us, ended_us
 
 
-async def completion(market: HandMarket, job_id: str) -> events_pb.Event:
+async def completion(market: HandMarket, job_id: str) -> pb.Event:
     log = await market.log()
     assert violations(log) == []
     return next(event for event in log if event.job_completed.job_id == job_id)
@@ -78,16 +73,16 @@ async def test_a_ride_that_ended_offline_is_paid_until_its_reported_end(market) 
     occurred = event.job_completed.occurred
     assert timestamp_us(event.time) == reported_us
     assert timestamp_us(occurred.time) == timestamp_us(occurred.reported_time) == ended_us
-    assert occurred.bound == events_pb.OCCURRED_BOUND_UNSPECIFIED
+    assert occurred.bound == pb.OCCURRED_BOUND_UNSPECIFIED
 
-    job = (await market.jobs.GetJob(job_service_pb.GetJobRequest(job_id=job_id))).job
+    job = (await market.jobs.GetJob(pb.GetJobRequest(job_id=job_id))).job
     assert (timestamp_us(job.end_time), timestamp_us(job.end_report_time)) == (ended_us, reported_us)
     (top_up,) = (line for line in job.pay.lines if "trip guarantee" in line.rule)
     assert f"{RIDE_S / 60:.0f} min" in top_up.rule, "the floor by the minute counts the ride, not the silence"
-    shift = (await market.couriers.GetCourier(courier_pb.GetCourierRequest(courier_id="bo"))).courier.shift
+    shift = (await market.couriers.GetCourier(pb.GetCourierRequest(courier_id="bo"))).courier.shift
     assert shift.with_job.ToMicroseconds() == ended_us - picked_up_us
     assert not shift.waiting.ToMicroseconds(), "the silent courier's shift ended with the ride"
-    statement = await market.pay.GetStatement(pay_pb.GetStatementRequest(worker_id="bo"))
+    statement = await market.pay.GetStatement(pb.GetStatementRequest(worker_id="bo"))
     assert statement.with_job.ToMicroseconds() == ended_us - picked_up_us
     assert (
         statement.engaged_metres
@@ -110,11 +105,11 @@ async def test_a_failure_at_the_door_is_paid_at_once_only_if_the_phone_has_moved
     await bo.report(job_id, "PICKED_UP")
     for latitude, longitude in (start, THERE):
         await market.pass_(RIDE_S / 2)
-        batch = courier_pb.LocationBatch(latitudes=[latitude], longitudes=[longitude], offsets_ms=[0])
+        batch = pb.LocationBatch(latitudes=[latitude], longitudes=[longitude], offsets_ms=[0])
         batch.start_time.CopyFrom(timestamp(market.clock.now()))
         await bo.send(locations=batch)
     await bo.report(job_id, "FAILED")
-    job = (await market.jobs.GetJob(job_service_pb.GetJobRequest(job_id=job_id))).job
+    job = (await market.jobs.GetJob(pb.GetJobRequest(job_id=job_id))).job
     assert job.money.pay_minor_units == (job.pay.total.minor_units if is_paid else 0)
     assert violations(await market.log()) == []
     bo.cut()
@@ -126,7 +121,7 @@ async def test_a_reported_end_that_the_positions_rule_out_is_corrected(market) -
     way = [(120.0, HERE), (600.0, FAR), (600.0 + EVERY_MS / 1000 + 1.0, FAR), (1_480.0, THERE)]
     cy, job_id, picked_up_us, ended_us = await ride_without_connection(market, "cy", way)
     occurred = (await completion(market, job_id)).job_completed.occurred
-    assert occurred.bound == events_pb.OCCURRED_BOUND_POSITIONS
+    assert occurred.bound == pb.OCCURRED_BOUND_POSITIONS
     assert timestamp_us(occurred.reported_time) == ended_us
     assert picked_up_us + 1_300 * SECOND < timestamp_us(occurred.time) <= picked_up_us + 1_500 * SECOND
     cy.cut()
@@ -158,19 +153,16 @@ async def test_a_late_step_is_corrected_by_the_clock_of_the_phone_that_reports_i
     reading = {"client_time": shown} if is_same_session or second_s else {}
     offsets = [(await dee.hello(**reading)).courier.clock_offset]
     arrived_us = market.clock.now() - 40 * SECOND
-    arrival = courier_pb.Progress(
+    arrival = pb.Progress(
         job_id=job_id,
-        step=courier_pb.PROGRESS_STEP_ARRIVED,
+        step=pb.PROGRESS_STEP_ARRIVED,
         occurred_time=timestamp(arrived_us - second_s * SECOND),
     )
     await dee.done(progress=arrival)
     assert (
-        timestamp_us((await market.jobs.GetJob(job_service_pb.GetJobRequest(job_id=job_id))).job.stops[0].arrive_time)
-        == arrived_us
+        timestamp_us((await market.jobs.GetJob(pb.GetJobRequest(job_id=job_id))).job.stops[0].arrive_time) == arrived_us
     )
-    offsets.append(
-        (await market.couriers.GetCourier(courier_pb.GetCourierRequest(courier_id="dee"))).courier.clock_offset
-    )
+    offsets.append((await market.couriers.GetCourier(pb.GetCourierRequest(courier_id="dee"))).courier.clock_offset)
     assert [duration_us(offset) for offset in offsets] == [second_s * SECOND] * 2
     dee.cut()
 
@@ -183,8 +175,8 @@ async def test_unary_calls_accept_late_reports_and_refuse_impossible_times(marke
     await dee.accept((await dee.offer()).offer_id)
     await market.pass_(100)
     at_us = market.clock.now() - 40 * SECOND
-    progress = courier_pb.Progress(job_id=job_id, step=courier_pb.PROGRESS_STEP_ARRIVED, occurred_time=timestamp(at_us))
-    call = courier_pb.ReportProgressRequest(request_id="arrive", courier_id="dee", progress=progress)
+    progress = pb.Progress(job_id=job_id, step=pb.PROGRESS_STEP_ARRIVED, occurred_time=timestamp(at_us))
+    call = pb.ReportProgressRequest(request_id="arrive", courier_id="dee", progress=progress)
     job = (await market.couriers.ReportProgress(call)).job
     assert timestamp_us(job.stops[0].arrive_time) == at_us
     assert (await market.couriers.ReportProgress(call)).job == job, "a repetition changes nothing"

@@ -7,19 +7,14 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.ledger.ledger_check import check_ledger
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.logs import violations
 from tests.support.signing import WALLET
 from tests.support.stream import CourierClient, place_request
 
 HERE = (40.75, -73.98)
-LOST = oversight_pb.ATTENTION_KIND_LOST_CONTACT
+LOST = pb.ATTENTION_KIND_LOST_CONTACT
 HOUR = 3600.0
 
 
@@ -56,13 +51,13 @@ async def test_a_lost_phone_opens_a_task_and_the_policy_ends_its_job(serve) -> N
     async with serve() as market:
         bo, job_id = await aboard(market)
         await market.pass_(600)
-        door = (await market.jobs.GetJob(job_service_pb.GetJobRequest(job_id=job_id))).job.stops[-1].place.position
-        await bo.done(locations=courier_pb.LocationBatch(latitudes=[door.latitude], longitudes=[door.longitude]))
+        door = (await market.jobs.GetJob(pb.GetJobRequest(job_id=job_id))).job.stops[-1].place.position
+        await bo.done(locations=pb.LocationBatch(latitudes=[door.latitude], longitudes=[door.longitude]))
         await market.pass_(HOUR / 2)
         assert await market.attention(LOST) == [], "the grace period of a streaming app is in wall time"
         await cut(bo)
-        watch = market.jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=job_id), timeout=30)
-        assert (await watch.read()).job.state == job_pb.JOB_STATE_PICKED_UP
+        watch = market.jobs.WatchJob(pb.WatchJobRequest(job_id=job_id), timeout=30)
+        assert (await watch.read()).job.state == pb.JOB_STATE_PICKED_UP
 
         for _ in range(11):  # the policy first ends the shift of the silent courier
             await market.pass_(60)
@@ -75,23 +70,23 @@ async def test_a_lost_phone_opens_a_task_and_the_policy_ends_its_job(serve) -> N
 
         await market.pass_(2 * HOUR)
         job = (await watch.read()).job
-        assert (job.state, job.ended_by) == (job_pb.JOB_STATE_FAILED, job_pb.ACTOR_RULE)
-        assert job.fault == job_pb.FAULT_NOBODY
+        assert (job.state, job.ended_by) == (pb.JOB_STATE_FAILED, pb.ACTOR_RULE)
+        assert job.fault == pb.FAULT_NOBODY
         assert "unreachable since" in job.fault_reason
         assert (job.money.fare_minor_units, job.money.pay_minor_units) == (0, job.pay.total.minor_units)
         assert await market.attention(LOST) == []
-        courier = (await market.couriers.GetCourier(courier_pb.GetCourierRequest(courier_id="bo"))).courier
-        assert courier.state == courier_pb.COURIER_STATE_OFFLINE
+        courier = (await market.couriers.GetCourier(pb.GetCourierRequest(courier_id="bo"))).courier
+        assert courier.state == pb.COURIER_STATE_OFFLINE
 
         await bo.hello()
         notice = (await bo.until(lambda message: bool(message.notice.decision_id)))[-1].notice
         decision = await market.transparency.ExplainDecision(
-            transparency_pb.ExplainDecisionRequest(decision_id=notice.decision_id), metadata=WALLET.courier("bo")
+            pb.ExplainDecisionRequest(decision_id=notice.decision_id), metadata=WALLET.courier("bo")
         )
         assert decision.decision.rule == "jobs.lost_contact"
         (amount,) = (stated.amount for stated in decision.decision.inputs if stated.name == "amount")
         assert (amount.minor_units, amount.currency_code) == (job.pay.total.minor_units, job.pay.total.currency_code)
-        statement = await market.pay.GetStatement(pay_pb.GetStatementRequest(worker_id="bo"))
+        statement = await market.pay.GetStatement(pb.GetStatementRequest(worker_id="bo"))
         assert sum(line.minor_units for line in statement.lines if line.job_id == job_id) == job.pay.total.minor_units
         log = await market.log()
         bodies = [event.WhichOneof("body") for event in log]
@@ -113,8 +108,8 @@ async def test_a_phone_that_returns_in_time_keeps_its_job(serve) -> None:
         await market.pass_(0)
         assert await market.attention(LOST) == []
         await bo.report(job_id, "COMPLETED")
-        job = (await market.jobs.GetJob(job_service_pb.GetJobRequest(job_id=job_id))).job
-        assert job.state == job_pb.JOB_STATE_COMPLETED
+        job = (await market.jobs.GetJob(pb.GetJobRequest(job_id=job_id))).job
+        assert job.state == pb.JOB_STATE_COMPLETED
         bo.cut()
 
 
@@ -134,8 +129,8 @@ async def test_a_lost_contact_task_survives_a_restart_and_downtime_does_not_coun
         await market.pass_(HOUR - 2)
         assert len(await market.attention(LOST)) == 1
         await market.pass_(2)
-        job = (await market.jobs.GetJob(job_service_pb.GetJobRequest(job_id=job_id))).job
-        assert job.state == job_pb.JOB_STATE_FAILED
+        job = (await market.jobs.GetJob(pb.GetJobRequest(job_id=job_id))).job
+        assert job.state == pb.JOB_STATE_FAILED
 
 
 async def test_a_silent_courier_goes_offline_and_an_accepted_job_is_queued_again(serve) -> None:
@@ -145,13 +140,13 @@ async def test_a_silent_courier_goes_offline_and_an_accepted_job_is_queued_again
         job_id = (await market.jobs.PlaceJob(place_request("ann", HERE))).job.job_id
         await market.round()
         await bo.accept((await bo.offer()).offer_id)
-        watch = market.jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=job_id))
-        assert (await watch.read()).job.state == job_pb.JOB_STATE_ASSIGNED
+        watch = market.jobs.WatchJob(pb.WatchJobRequest(job_id=job_id))
+        assert (await watch.read()).job.state == pb.JOB_STATE_ASSIGNED
         await cut(bo)
         await market.pass_(310)
-        assert (await watch.read()).job.state == job_pb.JOB_STATE_QUEUED
-        courier = (await market.couriers.GetCourier(courier_pb.GetCourierRequest(courier_id="bo"))).courier
-        assert courier.state == courier_pb.COURIER_STATE_OFFLINE
+        assert (await watch.read()).job.state == pb.JOB_STATE_QUEUED
+        courier = (await market.couriers.GetCourier(pb.GetCourierRequest(courier_id="bo"))).courier
+        assert courier.state == pb.COURIER_STATE_OFFLINE
         watch.cancel()
 
 
@@ -165,13 +160,13 @@ async def test_a_courier_who_was_silent_at_the_pickup_reports_the_expired_job_wi
         await cut(bo)
         for _ in range(2):
             await market.pass_(1300)
-        ask = job_service_pb.GetJobRequest(job_id=job.job_id)
-        assert (await market.jobs.GetJob(ask)).job.state == job_pb.JOB_STATE_EXPIRED
+        ask = pb.GetJobRequest(job_id=job.job_id)
+        assert (await market.jobs.GetJob(ask)).job.state == pb.JOB_STATE_EXPIRED
         bo = CourierClient(market.couriers, "bo")
         await bo.hello()
-        await bo.done(locations=courier_pb.LocationBatch(latitudes=[HERE[0]], longitudes=[HERE[1]]))
+        await bo.done(locations=pb.LocationBatch(latitudes=[HERE[0]], longitudes=[HERE[1]]))
         await bo.report(job.job_id, "PICKED_UP")
         await market.pass_(600)
         await bo.report(job.job_id, "COMPLETED")
         done = (await market.jobs.GetJob(ask)).job
-        assert (done.state, done.money.pay_minor_units) == (job_pb.JOB_STATE_COMPLETED, job.pay.total.minor_units)
+        assert (done.state, done.money.pay_minor_units) == (pb.JOB_STATE_COMPLETED, job.pay.total.minor_units)

@@ -13,11 +13,7 @@ from prometheus_client import CollectorRegistry
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.market import queries
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOnlineRequest
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from services.ingest.intake import PendingBatch
 from services.runtime.metrics import ServiceMetrics
 from services.runtime.tasks import wait_for
@@ -52,10 +48,8 @@ def serve(pool: asyncpg.Pool) -> Callable[[str], AbstractAsyncContextManager[tup
 
 
 async def go_online(host: MarketHost, courier_id: str) -> None:
-    online = courier_pb.GoOnline(
-        profile=courier_pb.CourierProfile(vehicle_type=types_pb.VEHICLE_TYPE_CAR), position=place_at(HERE).position
-    )
-    await host.runtime.submit(Command(GoOnlineRequest(courier_id=courier_id, online=online)), lambda _market: None)
+    online = pb.GoOnline(profile=pb.CourierProfile(vehicle_type=pb.VEHICLE_TYPE_CAR), position=place_at(HERE).position)
+    await host.runtime.submit(Command(pb.GoOnlineRequest(courier_id=courier_id, online=online)), lambda _market: None)
 
 
 @pytest.mark.parametrize("name", ["plain", "city"])
@@ -74,10 +68,10 @@ async def test_a_job_that_wakes_an_idle_market_is_offered(serve) -> None:
         await go_online(host, "bo")
         with calls_of(host.memory.writer.add) as appended:
             await host.runtime.submit(
-                Command(PlaceJobRequest(client_id="ann", spec=spec(HERE, (40.76, -73.97))), item_id="job"),
+                Command(pb.PlaceJobRequest(client_id="ann", spec=spec(HERE, (40.76, -73.97))), item_id="job"),
                 lambda _market: None,
             )
-            while queries.job(host.market, "job").state != job_pb.JOB_STATE_OFFERED:
+            while queries.job(host.market, "job").state != pb.JOB_STATE_OFFERED:
                 appended.clear()
                 await appended.wait()
 
@@ -87,7 +81,7 @@ async def test_a_position_wakes_an_idle_market_and_is_confirmed_once_it_is_in_th
         await go_online(host, "bo")
         number = queries.courier_number(host.market, "bo")
         index = host.positions.index
-        batch = courier_pb.LocationBatch(latitudes=[40.751], longitudes=[-73.98])
+        batch = pb.LocationBatch(latitudes=[40.751], longitudes=[-73.98])
         known: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         received_ms = host.clock.now() // 1000 + 1
         host.positions.intake.add(

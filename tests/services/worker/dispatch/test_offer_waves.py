@@ -8,12 +8,7 @@ import grpc
 import pytest
 
 from dispatcher import policy
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.signing import caller
 from tests.support.stream import CourierClient, place_request
@@ -35,7 +30,7 @@ def serve(pool, postgres, tmp_path_factory):
     return served
 
 
-async def offered(market: HandMarket) -> tuple[str, dict[str, CourierClient], dict[str, offer_pb.Offer]]:
+async def offered(market: HandMarket) -> tuple[str, dict[str, CourierClient], dict[str, pb.Offer]]:
     """Connect three couriers and offer them a job. Return its id, the couriers and their offers."""
     couriers = {name: CourierClient(market.couriers, name) for name in NAMES}
     for courier in couriers.values():
@@ -45,12 +40,12 @@ async def offered(market: HandMarket) -> tuple[str, dict[str, CourierClient], di
     return job_id, couriers, {name: await courier.offer() for name, courier in couriers.items()}
 
 
-async def closed(courier: CourierClient) -> courier_pb.OfferClosed:
+async def closed(courier: CourierClient) -> pb.OfferClosed:
     return (await courier.until(lambda response: response.HasField("offer_closed")))[-1].offer_closed
 
 
-async def job_of(market: HandMarket, job_id: str) -> job_pb.Job:
-    return (await market.jobs.GetJob(job_service_pb.GetJobRequest(job_id=job_id))).job
+async def job_of(market: HandMarket, job_id: str) -> pb.Job:
+    return (await market.jobs.GetJob(pb.GetJobRequest(job_id=job_id))).job
 
 
 async def test_the_fastest_of_three_couriers_gets_the_job_and_the_others_get_the_next_one(serve) -> None:
@@ -63,10 +58,10 @@ async def test_the_fastest_of_three_couriers_gets_the_job_and_the_others_get_the
         assert (await job_of(market, job_id)).courier_id == "cy"
         for name in ("bo", "di"):
             notice = await closed(couriers[name])
-            assert (notice.offer_id, notice.outcome) == (offers[name].offer_id, courier_pb.OFFER_OUTCOME_TAKEN)
+            assert (notice.offer_id, notice.outcome) == (offers[name].offer_id, pb.OFFER_OUTCOME_TAKEN)
             assert notice.reason == "another courier accepted first"
 
-        question = transparency_pb.ExplainNoOfferRequest(job_id=job_id, courier_id="bo")
+        question = pb.ExplainNoOfferRequest(job_id=job_id, courier_id="bo")
         answer = await market.transparency.ExplainNoOffer(question, metadata=caller("courier", "bo"))
         assert answer.sentence == "The job was offered to you, but another courier accepted it first."
 
@@ -89,10 +84,10 @@ async def test_one_of_three_simultaneous_acceptances_wins_after_a_restart(serve)
     async with serve(market_id=market_id, clock=clock) as market:
         answers = (
             market.couriers.AnswerOffer(
-                courier_pb.AnswerOfferRequest(
+                pb.AnswerOfferRequest(
                     request_id="accept",
                     courier_id=name,
-                    answer=courier_pb.OfferAnswer(offer_id=offers[name].offer_id, answer=courier_pb.ANSWER_ACCEPT),
+                    answer=pb.OfferAnswer(offer_id=offers[name].offer_id, answer=pb.ANSWER_ACCEPT),
                 ),
                 metadata=caller("courier", name),
             )
@@ -112,9 +107,7 @@ async def test_a_cut_stream_resumes_without_a_repeated_offer_of_a_wave(serve) ->
         bo = couriers["bo"]
         bo.cut()
         assert (await bo.hello()).courier.offer_id == offers["bo"].offer_id
-        seen = await bo.done(
-            answer=courier_pb.OfferAnswer(offer_id=offers["bo"].offer_id, answer=courier_pb.ANSWER_ACCEPT)
-        )
+        seen = await bo.done(answer=pb.OfferAnswer(offer_id=offers["bo"].offer_id, answer=pb.ANSWER_ACCEPT))
         assert not any(response.HasField("offer") for response in seen)
         for courier in couriers.values():
             courier.cut()
@@ -124,20 +117,16 @@ async def test_an_acceptance_that_fails_the_check_is_refused_and_the_courier_lea
     async with serve() as market:
         job_id, couriers, offers = await offered(market)
         park = square(HERE[1] - 0.01, HERE[0] - 0.01, 0.02, name="park", rule="no_entry", vehicles=["car"])
-        await market.oversight.SetZones(
-            oversight_pb.SetZonesRequest(request_id="z", operator_id="olu", geojson=collection(park))
-        )
-        answer = courier_pb.OfferAnswer(offer_id=offers["bo"].offer_id, answer=courier_pb.ANSWER_ACCEPT)
+        await market.oversight.SetZones(pb.SetZonesRequest(request_id="z", operator_id="olu", geojson=collection(park)))
+        answer = pb.OfferAnswer(offer_id=offers["bo"].offer_id, answer=pb.ANSWER_ACCEPT)
         for _ in range(2):  # a repeated call gets the same error
             with pytest.raises(grpc.aio.AioRpcError, match="withdrawn at no cost to you"):
-                await market.couriers.AnswerOffer(
-                    courier_pb.AnswerOfferRequest(request_id="a", courier_id="bo", answer=answer)
-                )
+                await market.couriers.AnswerOffer(pb.AnswerOfferRequest(request_id="a", courier_id="bo", answer=answer))
         notice = await closed(couriers["bo"])
         assert (notice.outcome, notice.reason) == (
-            courier_pb.OFFER_OUTCOME_WITHDRAWN,
+            pb.OFFER_OUTCOME_WITHDRAWN,
             "a zone does not allow your vehicle",
         )
-        assert (await job_of(market, job_id)).state == job_pb.JOB_STATE_OFFERED
+        assert (await job_of(market, job_id)).state == pb.JOB_STATE_OFFERED
         for courier in couriers.values():
             courier.cut()

@@ -14,8 +14,7 @@ from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.quarantine import NO_QUARANTINE, QuarantinedItems
 from dispatcher.market.state.rules import RULES
 from geo.positions.live_index import LiveIndex
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1.operations_service_pb2 import InterveneRequest
+from gig.v1 import pb
 from services.ingest import intake as locations
 from services.ingest.device_clocks import DeviceClocks
 from services.runtime.failures import FIRST_BACK_OFF_S, LOG_AGAIN_AFTER_S, MAX_BACK_OFF_S, Failures, Loop
@@ -112,7 +111,7 @@ OF_NOBODY = (commands.CheckDue, commands.ObserveQueues, commands.CompleteErasure
 
 @pytest.mark.parametrize("kind", [kind for kind in RULES if kind not in OF_NOBODY])
 def test_every_command_of_a_person_names_its_author(kind) -> None:
-    kind = InterveneRequest if isinstance(kind, int) else kind
+    kind = pb.InterveneRequest if isinstance(kind, int) else kind
     if dataclasses.is_dataclass(kind):
         request = kind(**{field.name: field.name for field in dataclasses.fields(kind)})
     else:
@@ -136,7 +135,7 @@ def test_only_the_batches_that_fail_are_refused(bad, monkeypatch) -> None:
     clocks = DeviceClocks(lambda _number: 0)
     intake = locations.LocationIntake(index, clocks, reported.append)
     for number in range(5):
-        batch = courier_pb.LocationBatch(latitudes=[40.0], longitudes=[-73.0])
+        batch = pb.LocationBatch(latitudes=[40.0], longitudes=[-73.0])
         intake.add(
             locations.PendingBatch(
                 courier_number=number,

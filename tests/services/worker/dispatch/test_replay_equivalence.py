@@ -10,11 +10,7 @@ import numpy as np
 
 from dispatcher import policy
 from dispatcher.market import queries
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import pb
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import spec
 from tests.support.recorder import events_offline, record
@@ -37,7 +33,7 @@ SILENT = 4
 QUEUEING = 6
 
 
-def eventful_policy() -> policy_pb.Policy:
+def eventful_policy() -> pb.Policy:
     """Return the city policy with short times, so that much happens within minutes."""
     chosen = policy.load("city")
     chosen.ClearField("notice_period")
@@ -60,7 +56,7 @@ class Day:
 
     async def run(self, cycles: int, cycle_s: float) -> None:
         operator = caller("operator", "olu")
-        zones = oversight_pb.SetZonesRequest(request_id="zones", operator_id="olu", geojson=ZONES)
+        zones = pb.SetZonesRequest(request_id="zones", operator_id="olu", geojson=ZONES)
         await self._market.oversight.SetZones(zones, metadata=operator)
         for courier in self._couriers:
             await courier.online(self._spot(self._number(courier) < QUEUEING))
@@ -93,14 +89,14 @@ class Day:
             self._placed += 1
             client = f"client-{self._placed % 30}"
             wanted = spec(self._spot(bool(self._rng.random() < 0.3)), self._spot(queueing=False))
-            request = job_service_pb.PlaceJobRequest(request_id=f"place-{self._placed}", client_id=client, spec=wanted)
+            request = pb.PlaceJobRequest(request_id=f"place-{self._placed}", client_id=client, spec=wanted)
             try:
                 placed = await self._market.jobs.PlaceJob(request, metadata=caller("client", client))
             except grpc.aio.AioRpcError as refusal:
                 self.codes[refusal.code().name] += 1
                 continue
             if self._rng.random() < 0.1:
-                cancel = job_service_pb.CancelJobRequest(
+                cancel = pb.CancelJobRequest(
                     request_id=f"cancel-{self._placed}", client_id=client, job_id=placed.job.job_id
                 )
                 await self._market.jobs.CancelJob(cancel, metadata=caller("client", client))
@@ -114,24 +110,24 @@ class Day:
             chance = self._rng.random()
             if courier is None or chance > 0.9:
                 continue
-            answer = courier_pb.ANSWER_ACCEPT if chance < 0.75 else courier_pb.ANSWER_DECLINE
-            await courier.done(answer=courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=answer))
+            answer = pb.ANSWER_ACCEPT if chance < 0.75 else pb.ANSWER_DECLINE
+            await courier.done(answer=pb.OfferAnswer(offer_id=offer.offer_id, answer=answer))
 
     async def _work(self, courier: CourierClient) -> None:
         """Report the next step of the first job."""
         market = self._market.host.market
         jobs = [queries.job(market, job_id) for job_id in queries.courier(market, courier.courier_id).job_ids]
         steps = {
-            job_pb.JOB_STATE_ASSIGNED: "ARRIVED",
-            job_pb.JOB_STATE_AT_PICKUP: "PICKED_UP",
-            job_pb.JOB_STATE_PICKED_UP: "COMPLETED",
+            pb.JOB_STATE_ASSIGNED: "ARRIVED",
+            pb.JOB_STATE_AT_PICKUP: "PICKED_UP",
+            pb.JOB_STATE_PICKED_UP: "COMPLETED",
         }
         if jobs and jobs[0].state in steps:
             await courier.report(jobs[0].job_id, steps[jobs[0].state])
 
     async def _move(self, courier: CourierClient) -> None:
         latitude, longitude = self._spot(self._number(courier) < QUEUEING)
-        await courier.done(locations=courier_pb.LocationBatch(latitudes=[latitude], longitudes=[longitude]))
+        await courier.done(locations=pb.LocationBatch(latitudes=[latitude], longitudes=[longitude]))
 
 
 async def test_a_live_run_and_its_replay_make_the_same_events_byte_for_byte(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dispatcher.market import queries
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.market import ClientWaits
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
+from gig.v1 import pb
 from services.worker.host.order_outcomes import OrderOutcomes
 from tests.support.reasons import raises_reason
 from tests.support.stream import place_request
@@ -18,7 +18,7 @@ async def test_every_rejection_counts_but_each_client_only_by_its_latest_result(
         outcomes = served.market.host.order_outcomes
         for client_id in ("ann", "ann", "ann", "ben"):
             with raises_reason("JOB_NOT_FOUND"):
-                await served.olu.call(PlaceJobRequest(request_id="bad", client_id=client_id, quote_id="unknown"))
+                await served.olu.call(pb.PlaceJobRequest(request_id="bad", client_id=client_id, quote_id="unknown"))
         assert outcomes.rejections == {"JOB_NOT_FOUND": 4}
         assert outcomes.count_clients() == {"accepted": 0, "rejected": 2}
 
@@ -44,7 +44,9 @@ async def test_a_cancelled_job_is_abandoned_only_after_a_wait(coop) -> None:
         for wait_s, abandoned in ((110, 0), (130, 1)):
             job = (await market.jobs.PlaceJob(place_request("ann", HERE, wait_s))).job
             await market.pass_(wait_s)
-            await market.jobs.CancelJob(CancelJobRequest(request_id=f"c{wait_s}", client_id="ann", job_id=job.job_id))
+            await market.jobs.CancelJob(
+                pb.CancelJobRequest(request_id=f"c{wait_s}", client_id="ann", job_id=job.job_id)
+            )
             assert Reading(market.host.measures)[ClientWaits].abandoned == abandoned
 
 

@@ -15,8 +15,7 @@ from dispatcher.core.errors import MarketUnavailable, TablesBehind
 from dispatcher.log.projections import Projections, Rows
 from dispatcher.log.store import LogStore
 from dispatcher.market import Market
-from gig.v1 import events_pb2 as events_pb
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
+from gig.v1 import pb
 from services.runtime.failures import Loop
 from services.worker.host import projector
 from services.worker.host.applied_event import AppliedEvent
@@ -77,11 +76,11 @@ async def rows(pool: asyncpg.Pool, market: str) -> dict[str, list[str]]:
     return {table: [row["row"] for row in await pool.fetch(text.format(table), market)] for table in TABLES}
 
 
-def refuse(patch: pytest.MonkeyPatch, bad_row: tuple, is_refused: Callable[[events_pb.Event], bool]) -> None:
+def refuse(patch: pytest.MonkeyPatch, bad_row: tuple, is_refused: Callable[[pb.Event], bool]) -> None:
     """Add a bad row to those of some events."""
     add = Rows.add
 
-    def with_bad_row(rows: Rows, event: events_pb.Event, kind: str, *rest: object) -> None:
+    def with_bad_row(rows: Rows, event: pb.Event, kind: str, *rest: object) -> None:
         add(rows, event, kind, *rest)
         if is_refused(event):
             rows.history.append(bad_row)
@@ -244,8 +243,10 @@ async def test_a_crash_during_the_catch_up_loses_no_row(pool, market, limit, sta
 async def test_an_erasure_during_the_catch_up_leaves_the_name_in_no_row(pool, postgres, market, limit) -> None:
     host = market_host(pool, market)
     await host.start()
-    await host.runtime.submit(Command(PlaceJobRequest(client_id="erica", spec=spec()), item_id="hers"), Market.snapshot)
-    await host.runtime.submit(Command(CancelJobRequest(job_id="hers", client_id="erica")), Market.snapshot)
+    await host.runtime.submit(
+        Command(pb.PlaceJobRequest(client_id="erica", spec=spec()), item_id="hers"), Market.snapshot
+    )
+    await host.runtime.submit(Command(pb.CancelJobRequest(job_id="hers", client_id="erica")), Market.snapshot)
     await host.save_snapshot()
     await host.abandon()
     async with hosted(pool, market) as host:

@@ -12,9 +12,7 @@ from dispatcher import policy
 from dispatcher.core.times import DAY_US
 from dispatcher.explain.alerts import Alert
 from dispatcher.market import queries
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1 import pb
 from services.worker.host import devices, pushes
 from services.worker.streams.alerts import choose_alerts
 from tests.support.hand_market import HandMarket, hand_market
@@ -36,11 +34,9 @@ class Bo:
 
     async def subscribe(self, language: str = "en", *, test: bool = False, **changes: str) -> None:
         couriers = self.market.couriers
-        self.service.server_key = (await couriers.GetPushKey(courier_pb.GetPushKeyRequest(courier_id="bo"))).public_key
-        request = courier_pb.SetPushSubscriptionRequest(
-            courier_id="bo", subscription=self.service.subscription, test=test
-        )
-        request.subscription.MergeFrom(courier_pb.PushSubscription(**changes))
+        self.service.server_key = (await couriers.GetPushKey(pb.GetPushKeyRequest(courier_id="bo"))).public_key
+        request = pb.SetPushSubscriptionRequest(courier_id="bo", subscription=self.service.subscription, test=test)
+        request.subscription.MergeFrom(pb.PushSubscription(**changes))
         await couriers.SetPushSubscription(request, metadata=[("accept-language", language)])
 
     async def place(self, number: int = 1):
@@ -70,8 +66,8 @@ def serve(pool, postgres, tmp_path_factory):
     return lambda market_id="": hand_market(pool, postgres, tmp_path_factory.mktemp("keys"), chosen, market_id)
 
 
-ONLINE = courier_pb.GoOnlineRequest(request_id="on", courier_id="bo", online=go_online(HERE))
-OFFLINE = courier_pb.GoOfflineRequest(request_id="off", courier_id="bo")
+ONLINE = pb.GoOnlineRequest(request_id="on", courier_id="bo", online=go_online(HERE))
+OFFLINE = pb.GoOfflineRequest(request_id="off", courier_id="bo")
 
 
 @pytest.fixture
@@ -96,7 +92,7 @@ async def test_after_a_restart_an_offer_is_pushed_in_the_couriers_language_until
 
 
 def test_an_offer_to_an_employed_courier_is_an_assignment() -> None:
-    message = courier_pb.ConnectResponse(offer={"offer_id": "one", "expire_time": {"seconds": 1}})
+    message = pb.ConnectResponse(offer={"offer_id": "one", "expire_time": {"seconds": 1}})
     assert choose_alerts([(None, message)], is_employed=True) == {Alert.ASSIGNMENT: 1_000_000}
 
 
@@ -109,7 +105,7 @@ async def test_each_action_of_others_rings_once_and_the_couriers_own_do_not(bo: 
     job.stops[-1].place.position.latitude += 0.0001
     await move_stop(market.jobs, job, job.stops[-1].stop_id, job.stops[-1].place)
     assert await bo.alerts() == ["change"]
-    await market.jobs.CancelJob(CancelJobRequest(request_id="c", client_id="ann", job_id=job.job_id))
+    await market.jobs.CancelJob(pb.CancelJobRequest(request_id="c", client_id="ann", job_id=job.job_id))
     assert await bo.alerts() == ["cancellation"]
     await intervene(market.operations, "SEND_NOTICE", "bo", notice="Rain is coming")
     assert await bo.alerts() == ["message"]
@@ -131,15 +127,15 @@ async def test_a_phone_gets_no_offer_until_it_can_be_reached(bo: Bo, by: str) ->
     app = CourierClient(bo.market.couriers, "bo")
     await market.pass_(61)
     market.host.positions.record_contact("bo", from_tracker=True)
-    await market.couriers.GoOnline(courier_pb.GoOnlineRequest(request_id="on", courier_id="cy", online=go_online(HERE)))
+    await market.couriers.GoOnline(pb.GoOnlineRequest(request_id="on", courier_id="cy", online=go_online(HERE)))
     job = await bo.place()
     assert not await bo.gets_offer()
     assert market.host.positions.get_live_position("bo").unreachable
-    request = transparency_pb.ExplainNoOfferRequest(courier_id="bo", job_id=job.job_id)
+    request = pb.ExplainNoOfferRequest(courier_id="bo", job_id=job.job_id)
     why = await market.transparency.ExplainNoOffer(request, metadata=caller("operator", "olu"))
     assert "your phone could not be reached" in why.rounds[0].sentence
     if by == "call":
-        await market.couriers.GetCourier(courier_pb.GetCourierRequest(courier_id="bo"))
+        await market.couriers.GetCourier(pb.GetCourierRequest(courier_id="bo"))
     else:
         await (bo.subscribe() if by == "push" else app.hello())
     await market.pass_(59 if by == "call" else 70)
@@ -154,7 +150,7 @@ async def test_a_subscription_is_deleted_when_it_ends(bo: Bo, end: str | int, mo
     assert await bo.rows() == 1
     match end:
         case "wish":
-            await market.couriers.SetPushSubscription(courier_pb.SetPushSubscriptionRequest(courier_id="bo"))
+            await market.couriers.SetPushSubscription(pb.SetPushSubscriptionRequest(courier_id="bo"))
         case "sign-out":
             await devices.sign_out(market.host.runtime, "bo", market.host.pushes.get_subscriptions("bo")[0].device_id)
         case "expiry":
@@ -162,7 +158,7 @@ async def test_a_subscription_is_deleted_when_it_ends(bo: Bo, end: str | int, mo
             market.host.pushes.delete_ended()
         case "erasure":
             await market.couriers.GoOffline(OFFLINE)
-            await market.transparency.EraseMyData(transparency_pb.EraseMyDataRequest(request_id="e", person_id="bo"))
+            await market.transparency.EraseMyData(pb.EraseMyDataRequest(request_id="e", person_id="bo"))
         case int():
             bo.service.statuses.append(end)
             await bo.subscribe(test=True)

@@ -15,7 +15,7 @@ from google.protobuf.message_factory import GetMessageClass
 from dispatcher import policy
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import queries
-from gig.v1.courier_service_pb2 import GoOnlineRequest
+from gig.v1 import pb
 from services.calls.contract import METHODS
 from services.calls.methods import METHOD_TABLE
 from tests.support.hand_market import HandMarket, hand_market
@@ -86,7 +86,7 @@ class Day:
 
         elif step.endswith("_JOB"):
             await self.market.couriers.GoOnline(
-                GoOnlineRequest(request_id="r", courier_id="cy", online=go_online(HERE))
+                pb.GoOnlineRequest(request_id="r", courier_id="cy", online=go_online(HERE))
             )
             agreed = {"courier_id": "cy", "mode": "ASSIGNMENT_MODE_AGREED", "evidence": "a call"}
             more = {"assignment": agreed} if step in ("HAND_OVER_JOB", "REASSIGN_JOB") else {}

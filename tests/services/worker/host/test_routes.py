@@ -12,12 +12,7 @@ from dispatcher.core.errors import InvalidField, MarketUnavailable, WrongState
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.market import queries
 from geo.travel.models import Profile
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import series_pb2 as series_pb
-from gig.v1.job_service_pb2 import ChangeJobRequest, PlaceJobRequest, QuoteChangeRequest
-from gig.v1.series_pb2 import CreateSeriesRequest
+from gig.v1 import pb
 from services.worker.attention.items import find_rare_items
 from services.worker.host.routes import Routes
 from tests.support.broken import BrokenMarket, broken_market
@@ -29,26 +24,24 @@ from tests.support.valhalla import METRES, SECONDS, valhalla
 DAY_S = 86_400
 
 
-async def place(market: BrokenMarket, job_id: str = "job", **more: object) -> job_pb.Job:
+async def place(market: BrokenMarket, job_id: str = "job", **more: object) -> pb.Job:
     command = Command(
-        PlaceJobRequest(client_id="ann", spec=spec(**more)), item_id=job_id, request_key=call_by("ann", job_id)
+        pb.PlaceJobRequest(client_id="ann", spec=spec(**more)), item_id=job_id, request_key=call_by("ann", job_id)
     )
     return await market.host.runtime.submit(command, lambda market: queries.job(market, job_id))
 
 
 @pytest.mark.parametrize(
-    ("table", "estimate"), [(None, job_pb.TRIP_SOURCE_STRAIGHT_LINE), (RiverCity(), job_pb.TRIP_SOURCE_TABLE)]
+    ("table", "estimate"), [(None, pb.TRIP_SOURCE_STRAIGHT_LINE), (RiverCity(), pb.TRIP_SOURCE_TABLE)]
 )
 async def test_the_router_prices_jobs_and_without_it_they_are_marked_and_reported(pool, table, estimate) -> None:
     async with valhalla() as (server, router), broken_market(pool, table=table, router=router) as market:
         job = await place(market, stops=[stop(north(300))])
-        assert (job.trip_source, job.trip_distance_metres) == (job_pb.TRIP_SOURCE_ROUTER, 2 * METRES)
+        assert (job.trip_source, job.trip_distance_metres) == (pb.TRIP_SOURCE_ROUTER, 2 * METRES)
         server.failure = "down"
         assert (await place(market, "next", stops=[stop(north(400)), stop(north(200))])).trip_source == estimate
-        assert [item.kind for item in find_rare_items(market.host.overview)] == [
-            oversight_pb.ATTENTION_KIND_ROUTER_DOWN
-        ]
-        assert market.host.runtime.routes.prices == {job_pb.TRIP_SOURCE_ROUTER: 1, estimate: 1}
+        assert [item.kind for item in find_rare_items(market.host.overview)] == [pb.ATTENTION_KIND_ROUTER_DOWN]
+        assert market.host.runtime.routes.prices == {pb.TRIP_SOURCE_ROUTER: 1, estimate: 1}
 
 
 async def test_the_router_decides_whether_a_place_is_far_from_a_street(pool) -> None:
@@ -93,12 +86,12 @@ async def test_a_command_is_checked_again_after_its_wait(pool, meanwhile: str) -
 async def test_the_router_prices_the_jobs_of_a_series(pool) -> None:
     async with valhalla() as (_, router), broken_market(pool, router=router) as market:
         first = spec(pickup_after=timestamp(market.clock.now() + 2 * DAY_S * SECOND))
-        daily = series_pb.Recurrence(rule="FREQ=DAILY")
-        await market.do(Command(CreateSeriesRequest(client_id="ann", spec=first, recurrence=daily), item_id="run"))
+        daily = pb.Recurrence(rule="FREQ=DAILY")
+        await market.do(Command(pb.CreateSeriesRequest(client_id="ann", spec=first, recurrence=daily), item_id="run"))
         router.routes.clear()
         market.clock.wait(DAY_S + 1)
         await market.tick()
-        assert [job.trip_source for job in queries.jobs(market.host.market).values()] == [job_pb.TRIP_SOURCE_ROUTER]
+        assert [job.trip_source for job in queries.jobs(market.host.market).values()] == [pb.TRIP_SOURCE_ROUTER]
 
 
 @pytest.mark.parametrize("preset", ["plain", "shared"])
@@ -120,23 +113,23 @@ async def test_a_change_that_was_priced_without_the_router_marks_its_job(pool) -
         await place(market)
         router.routes.clear()
         server.failure = "down"
-        further = job_service_pb.Dropoff(place=place_at(north(100, 2_500)))
-        await market.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", dropoff=further)))
+        further = pb.Dropoff(place=place_at(north(100, 2_500)))
+        await market.do(Command(pb.QuoteChangeRequest(client_id="ann", job_id="job", dropoff=further)))
         change = queries.job(market.host.market, "job").change
         with calls_of(router.servers[0]._mark_up) as is_back:
             server.failure = None
             router.servers[0]._failed.set()
             await is_back.wait()
-        await market.do(Command(ChangeJobRequest(client_id="ann", job_id="job", change_id=change.change_id)))
-        assert queries.job(market.host.market, "job").trip_source == job_pb.TRIP_SOURCE_TABLE
+        await market.do(Command(pb.ChangeJobRequest(client_id="ann", job_id="job", change_id=change.change_id)))
+        assert queries.job(market.host.market, "job").trip_source == pb.TRIP_SOURCE_TABLE
 
 
 async def test_a_change_never_costs_the_difference_between_the_router_and_the_table(pool) -> None:
     async with valhalla() as (server, router), broken_market(pool, table=RiverCity(), router=router) as market:
         assert (await place(market, dropoff=north(1_000))).trip_distance_metres == METRES
         server.failure = "down"
-        nearer = job_service_pb.Dropoff(place=place_at(north(800)))
-        await market.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", dropoff=nearer)))
+        nearer = pb.Dropoff(place=place_at(north(800)))
+        await market.do(Command(pb.QuoteChangeRequest(client_id="ann", job_id="job", dropoff=nearer)))
         assert queries.job(market.host.market, "job").change.fare_difference_minor_units <= 0
 
 
@@ -144,8 +137,8 @@ async def test_a_line_has_the_routers_legs_and_straight_ones_where_it_has_no_rou
     async with valhalla() as (_, router):
         legs = await Routes(None, router).fetch_legs([HERE, north(100, 100), (45.46, 9.19)], Profile.FOOT)
     assert [(leg.source, len(leg.positions)) for leg in legs] == [
-        (job_pb.TRIP_SOURCE_ROUTER, 3),
-        (job_pb.TRIP_SOURCE_STRAIGHT_LINE, 2),
+        (pb.TRIP_SOURCE_ROUTER, 3),
+        (pb.TRIP_SOURCE_STRAIGHT_LINE, 2),
     ]
     assert (legs[0].positions[0].latitude, legs[0].positions[0].longitude) == HERE
 

@@ -9,7 +9,7 @@ from prometheus_client import CollectorRegistry
 
 from dispatcher.log.sql import query
 from gig.client import AsyncOperatorClient
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from services.audit import results, run_audit
 from services.audit.event_log import NOT_REPRODUCIBLE
 from services.audit.stored_market import observe_recent_offers, store_audit
@@ -62,14 +62,14 @@ async def test_an_audit_of_the_last_seven_days_reaches_the_gauges_and_a_represen
 
         token = WALLET.token("representative", "rita")
         async with AsyncOperatorClient(f"127.0.0.1:{served.market.port}", "rita", token) as rita:
-            findings = (await rita.call(transparency_pb.GetMarketMeasuresRequest())).audit.findings
+            findings = (await rita.call(pb.GetMarketMeasuresRequest())).audit.findings
         assert [finding.test for finding in findings] == list(audit.findings)
-        assert (findings[0].verdict, findings[0].effect) == (transparency_pb.AUDIT_VERDICT_FOUND, 5)
+        assert (findings[0].verdict, findings[0].effect) == (pb.AUDIT_VERDICT_FOUND, 5)
 
 
 async def test_a_result_of_0_5_0_loses_its_take_rate_verdict_and_its_effects_in_other_units(coop, pool) -> None:
-    found = transparency_pb.AUDIT_VERDICT_FOUND
-    stored = transparency_pb.AuditSummary()
+    found = pb.AUDIT_VERDICT_FOUND
+    stored = pb.AuditSummary()
     for test in ("personalised_pay", "rising_take_rate", "decline_penalty"):
         stored.findings.add(test=test, verdict=found, effect=5, low=4, high=6)
 
@@ -83,11 +83,11 @@ async def test_a_result_of_0_5_0_loses_its_take_rate_verdict_and_its_effects_in_
         tests = {metric.name: {sample.labels.get("test") for sample in metric.samples} for metric in metrics}
         token = WALLET.token("representative", "rita")
         async with AsyncOperatorClient(f"127.0.0.1:{served.market.port}", "rita", token) as rita:
-            findings = (await rita.call(transparency_pb.GetMarketMeasuresRequest())).audit.findings
+            findings = (await rita.call(pb.GetMarketMeasuresRequest())).audit.findings
 
     assert tests["gig_audit_verdict"] == {"pay:courier", "offers:just_declined"}
     assert tests["gig_audit_effect"] == {"pay:courier"}
     assert list(findings) == [
-        transparency_pb.AuditFinding(test="pay:courier", verdict=found, effect=5, low=4, high=6),
-        transparency_pb.AuditFinding(test="offers:just_declined", verdict=found),
+        pb.AuditFinding(test="pay:courier", verdict=found, effect=5, low=4, high=6),
+        pb.AuditFinding(test="offers:just_declined", verdict=found),
     ]

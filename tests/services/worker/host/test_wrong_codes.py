@@ -8,12 +8,12 @@ import pytest
 
 from dispatcher.core.errors import Exhausted, NotFound, WrongState
 from dispatcher.market.jobs.proofs import WRONG_CODE
-from gig.v1.courier_service_pb2 import Progress
+from gig.v1 import pb
 from services.worker.host.wrong_codes import MAX_WRONG_CODES_PER_MINUTE, WrongCodes
 
 
-def with_code(job_id: str) -> Progress:
-    return Progress(job_id=job_id, code="1234")
+def with_code(job_id: str) -> pb.Progress:
+    return pb.Progress(job_id=job_id, code="1234")
 
 
 def try_wrong(codes: WrongCodes, job_id: str = "job") -> None:
@@ -30,7 +30,7 @@ def test_after_too_many_wrong_codes_even_the_right_one_has_to_wait() -> None:
     with pytest.raises(Exhausted) as refused, codes.attempt("bo", with_code("job")):
         pass
     assert refused.value.retry_s == 60.0 - 2 * MAX_WRONG_CODES_PER_MINUTE
-    with codes.attempt("bo", Progress(job_id="job")):  # a report without a code
+    with codes.attempt("bo", pb.Progress(job_id="job")):  # a report without a code
         pass
     for courier_id, job_id in (("bo", "another job"), ("di", "job")):
         with codes.attempt(courier_id, with_code(job_id)):

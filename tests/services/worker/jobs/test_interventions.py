@@ -15,10 +15,7 @@ from dispatcher import policy
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import queries
 from gig.client import AsyncOperatorClient
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import operations_service_pb2 as operations_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from services.cli.main import app
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.interventions import agreed, intervene, move_stop
@@ -54,7 +51,7 @@ async def assert_sound(market: HandMarket) -> None:
 async def test_the_month_has_the_charged_distance_without_the_detour_to_a_handover(served, ends_at_meeting) -> None:
     async with served as market:
         bo, job_id = await accepted(market)
-        ordered = (await market.jobs.GetJob(job_service_pb.GetJobRequest(job_id=job_id))).job
+        ordered = (await market.jobs.GetJob(pb.GetJobRequest(job_id=job_id))).job
         await bo.report(job_id, "PICKED_UP")
         cy = CourierClient(market.couriers, "second-cy")
         await cy.online(HERE)
@@ -93,7 +90,7 @@ async def test_after_a_handover_each_courier_sees_only_their_own_part(served) ->
         seen = await bo.until(lambda message: message.HasField("courier") and not message.courier.job_ids)
         assert "second-cy" not in str(seen)
         assert (await cy.job("PICKED_UP")).stops[1].HasField("handover_time")
-        shown = (await market.jobs.GetJob(job_service_pb.GetJobRequest(job_id=job_id))).job
+        shown = (await market.jobs.GetJob(pb.GetJobRequest(job_id=job_id))).job
         assert (shown.courier_id, shown.HasField("courier")) == ("second-cy", True)
 
         await intervene(market.operations, "COMPLETE_JOB", job_id)
@@ -116,21 +113,19 @@ async def test_an_operator_completes_a_job_whose_phone_died_before_the_pickup(se
 
         for _ in range(3):
             await market.pass_(300)
-        assert (
-            await market.jobs.GetJob(job_service_pb.GetJobRequest(job_id=job_id))
-        ).job.state == job_pb.JOB_STATE_QUEUED
+        assert (await market.jobs.GetJob(pb.GetJobRequest(job_id=job_id))).job.state == pb.JOB_STATE_QUEUED
 
-        kind = transparency_pb.INTERVENTION_KIND_COMPLETE_JOB
-        preview = operations_pb.InterveneRequest(**BY, kind=kind, job_ids=[job_id], preview=True)
+        kind = pb.INTERVENTION_KIND_COMPLETE_JOB
+        preview = pb.InterveneRequest(**BY, kind=kind, job_ids=[job_id], preview=True)
         assert "will get the job back" in (await market.operations.Intervene(preview)).results[0].effects[0]
 
         in_german = (*caller("operator", "olu"), ("accept-language", "de"))
-        preview.kind = transparency_pb.INTERVENTION_KIND_CANCEL_JOB
+        preview.kind = pb.INTERVENTION_KIND_CANCEL_JOB
         (result,) = (await market.operations.Intervene(preview, metadata=in_german)).results
         assert "Der Auftrag #1 wird storniert." in result.effects
 
         job = (await intervene(market.operations, "COMPLETE_JOB", job_id)).job
-        assert (job.state, job.courier_id) == (job_pb.JOB_STATE_COMPLETED, "first-bo")
+        assert (job.state, job.courier_id) == (pb.JOB_STATE_COMPLETED, "first-bo")
         assert (job.money.pay_minor_units, job.money.held_minor_units) == (job.pay.total.minor_units, 0)
         await assert_sound(market)
 
@@ -142,9 +137,9 @@ async def test_a_job_that_has_left_the_memory_is_queued_again_and_listed(served)
             await market.pass_(2 * 3600)
             await market.jobs.PlaceJob(place_request("ann", HERE, number))
         retried = await intervene(market.operations, "RETRY_MATCHING", job_id, delay=timedelta(minutes=5))
-        assert retried.job.state == job_pb.JOB_STATE_QUEUED
-        listed = (await market.jobs.ListJobs(job_service_pb.ListJobsRequest(client_id="ann"))).jobs
-        assert [job.state for job in listed if job.job_id == job_id] == [job_pb.JOB_STATE_QUEUED]
+        assert retried.job.state == pb.JOB_STATE_QUEUED
+        listed = (await market.jobs.ListJobs(pb.ListJobsRequest(client_id="ann"))).jobs
+        assert [job.state for job in listed if job.job_id == job_id] == [pb.JOB_STATE_QUEUED]
         await assert_sound(market)
 
 
@@ -158,9 +153,7 @@ async def test_a_refund_returns_a_job_that_has_left_the_memory_and_a_refusal_nam
             await market.jobs.PlaceJob(place_request("ann", HERE, market.clock.now()))
         refunded = await intervene(market.operations, "REFUND", job_id, refund_minor_units=150)
         assert refunded.job.money.refunded_minor_units == 150
-        request = operations_pb.InterveneRequest(
-            **BY, kind="INTERVENTION_KIND_REFUND", job_ids=[job_id], refund_minor_units=10**6
-        )
+        request = pb.InterveneRequest(**BY, kind="INTERVENTION_KIND_REFUND", job_ids=[job_id], refund_minor_units=10**6)
         (result,) = (await market.operations.Intervene(request)).results
         assert (result.error_field, result.HasField("job")) == ("refund_minor_units", False)
 
@@ -192,7 +185,7 @@ async def test_an_expired_job_is_queued_again_or_scheduled_after_a_delay(served)
         first, second = [(await market.jobs.PlaceJob(place_request(name, far))).job.job_id for name in ("cy", "di")]
         await market.pass_(1500)
         queued = await intervene(market.operations, "RETRY_MATCHING", first)
-        assert queued.job.state == job_pb.JOB_STATE_QUEUED
+        assert queued.job.state == pb.JOB_STATE_QUEUED
         delayed = await intervene(market.operations, "RETRY_MATCHING", second, delay=timedelta(hours=3))
-        assert delayed.job.state == job_pb.JOB_STATE_SCHEDULED
+        assert delayed.job.state == pb.JOB_STATE_SCHEDULED
         assert "scheduled for 20" in await gig("job", "list")

@@ -4,11 +4,7 @@ from __future__ import annotations
 
 from dispatcher import policy
 from dispatcher.core.times import SECOND, timestamp
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import operations_lists_pb2 as lists_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import HERE, spec
 from tests.support.signing import caller
@@ -16,9 +12,7 @@ from tests.support.stream import CourierClient
 
 
 async def order(market: HandMarket, **more: object) -> str:
-    request = job_service_pb.PlaceJobRequest(
-        request_id="order", client_id="ann", spec=spec(kind=types_pb.JOB_KIND_DELIVERY, **more)
-    )
+    request = pb.PlaceJobRequest(request_id="order", client_id="ann", spec=spec(kind=pb.JOB_KIND_DELIVERY, **more))
     return (await market.jobs.PlaceJob(request)).job.job_id
 
 
@@ -37,10 +31,10 @@ async def test_a_delivery_that_nobody_can_serve_needs_attention_and_logs_one_rou
     async with hand_market(pool, postgres, tmp_path, chosen) as market:
         job_id = await order(market, skills=["cooling"])
         assert await rounds_logged(market) == 0
-        assert [item.subject for item in await market.attention(oversight_pb.ATTENTION_KIND_STUCK_JOB)] == [job_id]
+        assert [item.subject for item in await market.attention(pb.ATTENTION_KIND_STUCK_JOB)] == [job_id]
         await CourierClient(market.couriers, "bo").online(HERE)
         assert await rounds_logged(market) == 1
-        assert [item.subject for item in await market.attention(oversight_pb.ATTENTION_KIND_STUCK_JOB)] == [job_id]
+        assert [item.subject for item in await market.attention(pb.ATTENTION_KIND_STUCK_JOB)] == [job_id]
         await CourierClient(market.couriers, "cy").online(HERE)
         assert await rounds_logged(market) == 2
 
@@ -51,11 +45,9 @@ async def test_a_planned_delivery_is_explained_in_german_and_is_once_on_its_time
         job_id = await order(market, pickup_after=timestamp(market.clock.now() + 900 * SECOND))
         assert await rounds_logged(market) == 3
         metadata = (*caller("operator", "olu"), ("accept-language", "de"))
-        wait = await market.transparency.ExplainWait(
-            transparency_pb.ExplainWaitRequest(job_id=job_id), metadata=metadata
-        )
+        wait = await market.transparency.ExplainWait(pb.ExplainWaitRequest(job_id=job_id), metadata=metadata)
         assert "eingeplant" in wait.sentence
-        request = lists_pb.GetTimelineRequest(job_id=job_id)
+        request = pb.GetTimelineRequest(job_id=job_id)
         timeline = await market.operations.GetTimeline(request, metadata=caller("operator", "olu"))
         assert [entry.event for entry in timeline.entries].count("round_settled") == 1
         in_french = (*caller("operator", "olu"), ("accept-language", "fr"))

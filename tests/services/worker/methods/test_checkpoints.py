@@ -17,11 +17,7 @@ from dispatcher.log.tree.leaves import LogTree
 from dispatcher.log.tree.merkle import ProofError, check_consistency
 from dispatcher.log.tree.receipts import check_receipt
 from dispatcher.market import queries
-from gig.v1.log_service_pb2 import GetCheckpointRequest, GetReceiptRequest, Receipt
-from gig.v1.pay_service_pb2 import GetStatementRequest
-from gig.v1.people_service_pb2 import SetProfileRequest
-from gig.v1.policy_pb2 import PrivacyPolicy
-from gig.v1.transparency_service_pb2 import EraseMyDataRequest
+from gig.v1 import pb
 from services.runtime.warm_process import WarmProcess
 from services.worker.methods import log_service
 from services.worker.privacy import erasures
@@ -40,7 +36,7 @@ class Witness:
 
     async def look(self, here: Coop) -> None:
         """Raise ProofError unless the next checkpoint extends the last. It must also follow from the log alone."""
-        response = await here.olu.call(GetCheckpointRequest(known_size=self.known.size))
+        response = await here.olu.call(pb.GetCheckpointRequest(known_size=self.known.size))
         self.key = self.key or response.verifier_key
         self.rewinds = [(one.last_sequence, one.lost_events, one.restored) for one in response.rewinds]
         new = open_checkpoint(response.checkpoint, self.key)
@@ -53,8 +49,8 @@ class Witness:
         self.known = new
 
 
-async def receipt_of(here: Coop, **more: str) -> Receipt:
-    return (await here.olu.call(GetReceiptRequest(worker_id="bo", **more))).receipt
+async def receipt_of(here: Coop, **more: str) -> pb.Receipt:
+    return (await here.olu.call(pb.GetReceiptRequest(worker_id="bo", **more))).receipt
 
 
 async def test_a_receipt_proves_the_lines_of_a_statement_and_nothing_else(coop, monkeypatch) -> None:
@@ -65,7 +61,7 @@ async def test_a_receipt_proves_the_lines_of_a_statement_and_nothing_else(coop, 
         await here.pay("bo")
 
         for job_id in ("job-1", ""):
-            statement = await here.olu.call(GetStatementRequest(worker_id="bo", job_id=job_id))
+            statement = await here.olu.call(pb.GetStatementRequest(worker_id="bo", job_id=job_id))
             receipt = await receipt_of(here, job_id=job_id)
             assert [(one.time_us, one.job_id, one.kind, one.minor_units) for one in check_receipt(receipt)[1]] == [
                 (one.time.ToMicroseconds(), one.job_id, one.kind, one.minor_units)
@@ -98,16 +94,16 @@ async def test_checkpoints_hold_during_an_erasure_and_when_the_person_returns(
     rewrite_log = erasures.rewrite_log
 
     async def watched(*arguments):
-        await here.olu.call(GetStatementRequest(worker_id=person_id))  # the log records it under the pseudonym
+        await here.olu.call(pb.GetStatementRequest(worker_id=person_id))  # the log records it under the pseudonym
         await witness.look(here)
         return await rewrite_log(*arguments)
 
     monkeypatch.setattr(erasures, "rewrite_log", watched)
     async with coop("payments.on_account = false") as here:
         await here.serve()
-        await here.olu.call(SetProfileRequest(person_id=person_id, display_name="bo", hourly_wage=0))
+        await here.olu.call(pb.SetProfileRequest(person_id=person_id, display_name="bo", hourly_wage=0))
         await witness.look(here)
-        erase = EraseMyDataRequest(request_id="e", person_id=person_id)
+        erase = pb.EraseMyDataRequest(request_id="e", person_id=person_id)
         assert (await here.market.transparency.EraseMyData(erase, metadata=caller(role, person_id))).pseudonym
         await here.serve()
         await witness.look(here)
@@ -116,7 +112,7 @@ async def test_checkpoints_hold_during_an_erasure_and_when_the_person_returns(
 
 async def test_checkpoints_hold_after_retention_and_a_restart(coop, pool) -> None:
     witness = Witness()
-    privacy = PrivacyPolicy(coarsen_after={"seconds": 3600}, expire_after={"seconds": 3600})
+    privacy = pb.PrivacyPolicy(coarsen_after={"seconds": 3600}, expire_after={"seconds": 3600})
     async with coop() as here:
         await here.serve()
         await witness.look(here)
@@ -138,7 +134,7 @@ async def test_a_long_log_is_sealed_in_batches_while_callers_are_asked_to_wait(c
         with monkeypatch.context() as impatient:
             impatient.setattr(log_service, "WAIT_LIMIT_S", 0)
             with pytest.raises(Exception, match="not sealed yet"):
-                await here.market.proofs.GetCheckpoint(GetCheckpointRequest(), metadata=caller("courier", "bo"))
+                await here.market.proofs.GetCheckpoint(pb.GetCheckpointRequest(), metadata=caller("courier", "bo"))
         await asyncio.gather(*(Witness().look(here) for _ in range(3)))
 
 
@@ -159,7 +155,7 @@ async def test_sealing_goes_on_after_its_process_dies(coop, monkeypatch, has_com
         with monkeypatch.context() as dying:
             dying.setattr(WarmProcess, "run", die)
             with pytest.raises(Exception, match="not sealed yet"):
-                await here.market.proofs.GetCheckpoint(GetCheckpointRequest(), metadata=caller("courier", "bo"))
+                await here.market.proofs.GetCheckpoint(pb.GetCheckpointRequest(), metadata=caller("courier", "bo"))
         await here.serve()
         await witness.look(here)
 
@@ -204,5 +200,5 @@ async def test_a_checkpoint_tells_of_events_that_a_failover_lost(coop) -> None:
         host = here.market.host
         kept = host.market.sequence
         host.runtime.apply_and_append(host.market.decide_resumption(host.clock.now(), secret=b"unused", lost_events=5))
-        [rewind] = (await here.olu.call(GetCheckpointRequest(known_size=kept + 5))).rewinds
+        [rewind] = (await here.olu.call(pb.GetCheckpointRequest(known_size=kept + 5))).rewinds
         assert (rewind.last_sequence, rewind.lost_events, rewind.restored) == (kept, 5, False)

@@ -6,8 +6,7 @@ from collections.abc import Iterator
 
 from google.protobuf.descriptor import Descriptor
 
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.calls.contract import METHODS
@@ -31,8 +30,8 @@ def test_another_clock_reading_does_not_make_another_request() -> None:
         online = go_online((1.0, 1.0))
         online.client_time.seconds = seconds
         messages = (
-            courier_pb.GoOnlineRequest(request_id="r", courier_id="bo", online=online),
-            courier_pb.ConnectRequest(number=1, go_online=online),
+            pb.GoOnlineRequest(request_id="r", courier_id="bo", online=online),
+            pb.ConnectRequest(number=1, go_online=online),
         )
         return sum(compute_digest(message) for message in messages)
 
@@ -52,5 +51,5 @@ def fields_with_maps(descriptor: Descriptor, seen: set[str]) -> Iterator[str]:
 
 def test_no_request_holds_a_map_so_that_equal_requests_have_equal_bytes() -> None:
     seen: set[str] = set()
-    assert job_service_pb.PlaceJobRequest.DESCRIPTOR in {method.input_type for method in METHODS.values()}
+    assert pb.PlaceJobRequest.DESCRIPTOR in {method.input_type for method in METHODS.values()}
     assert [field for method in METHODS.values() for field in fields_with_maps(method.input_type, seen)] == []

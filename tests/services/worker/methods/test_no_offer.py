@@ -9,8 +9,7 @@ import pytest
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log.store import LogReader, LogStore
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.job_service_pb2 import CancelJobRequest
+from gig.v1 import pb
 from services.worker.methods.no_offers import explain_no_offer
 from tests.support.hosting import hosted
 from tests.support.kit import MarketHarness
@@ -45,14 +44,14 @@ async def test_the_time_before_a_booked_job_joined_the_queue_is_not_read(pool, p
     for number in range(ROUNDS):
         harness.place(f"other-{number}", client_id=f"client-{number}")
         harness.round()
-        harness.do(Command(CancelJobRequest(job_id=f"other-{number}", client_id=f"client-{number}", reason="")))
+        harness.do(Command(pb.CancelJobRequest(job_id=f"other-{number}", client_id=f"client-{number}", reason="")))
     before_queue = harness.market.snapshot().SerializeToString()
     snapshot_at = harness.market.sequence
     if not cancelled:
         harness.wait(AHEAD_S)
         assert harness.state("booked") == "QUEUED"
         harness.round()
-    harness.do(Command(CancelJobRequest(job_id="booked", client_id="ann", reason="")))
+    harness.do(Command(pb.CancelJobRequest(job_id="booked", client_id="ann", reason="")))
 
     store = LogStore(pool, market_id)
     await store.acquire()
@@ -65,5 +64,5 @@ async def test_the_time_before_a_booked_job_joined_the_queue_is_not_read(pool, p
     read_after.clear()
     answer = await asyncio.to_thread(explain_no_offer, postgres.dsn, market_id, "booked", "far", {})
     assert answer is not None
-    assert transparency_pb.ExplainNoOfferResponse.FromString(answer).rounds_in_all == (0 if cancelled else 1)
+    assert pb.ExplainNoOfferResponse.FromString(answer).rounds_in_all == (0 if cancelled else 1)
     assert all(after >= snapshot_at for after in read_after)

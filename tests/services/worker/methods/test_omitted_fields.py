@@ -9,20 +9,13 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.times import DAY_US, timestamp
 from dispatcher.market import queries
 from gig.client import InvalidRequest
-from gig.v1 import operations_service_pb2 as operations_pb
-from gig.v1.access_service_pb2 import SignOutRequest
-from gig.v1.courier_service_pb2 import CourierDocument
-from gig.v1.months_pb2 import CorrectShiftRequest, GetTimesheetRequest, SettleMonthRequest
-from gig.v1.oversight_service_pb2 import SetBlockRequest, SetZonesRequest
-from gig.v1.people_service_pb2 import SetProfileRequest
-from gig.v1.policy_pb2 import Tariff
-from gig.v1.webhook_service_pb2 import ListWebhooksRequest, SetWebhookRequest
+from gig.v1 import pb
 from tests.support.coop import OLU, Coop
 from tests.support.zones import collection, square
 
 
 def cancelling(**selection: object) -> Message:
-    return operations_pb.InterveneRequest(
+    return pb.InterveneRequest(
         kind="INTERVENTION_KIND_CANCEL_JOB", selection={"states": ["JOB_STATE_QUEUED"], **selection}, **OLU
     )
 
@@ -30,12 +23,12 @@ def cancelling(**selection: object) -> Message:
 async def test_a_request_that_would_destroy_something_by_omission_is_rejected(coop) -> None:
     nothing_paid = {"person_id": "shop", "account": "ACCOUNT_CLIENT", "last_sequence": 1, "part_minor_units": 0}
     requests = {
-        "blocked": SetBlockRequest(client_id="shop", courier_id="bo", **OLU),
-        "geojson": SetZonesRequest(),
-        "all_devices": SignOutRequest(person_id="bo"),
-        "unpin": operations_pb.PinSeriesRequest(series_id="series", **OLU),
-        "clear_fares": operations_pb.SetClientTariffRequest(client_id="shop", **OLU),
-        "part_minor_units": SettleMonthRequest(month="2027-10", periods=[nothing_paid], **OLU),
+        "blocked": pb.SetBlockRequest(client_id="shop", courier_id="bo", **OLU),
+        "geojson": pb.SetZonesRequest(),
+        "all_devices": pb.SignOutRequest(person_id="bo"),
+        "unpin": pb.PinSeriesRequest(series_id="series", **OLU),
+        "clear_fares": pb.SetClientTariffRequest(client_id="shop", **OLU),
+        "part_minor_units": pb.SettleMonthRequest(month="2027-10", periods=[nothing_paid], **OLU),
         "selection.courier_id": cancelling(courier_id=""),
         "selection.zone": cancelling(zone=""),
         "selection.text": cancelling(text=""),
@@ -75,36 +68,36 @@ async def test_no_parameter_of_a_policy_is_removed_without_based_on(coop) -> Non
         assert not (await here.olu.set_policy(without_section, based_on=current)).policy.cancellations
 
 
-async def read_documents(here: Coop, *documents: CourierDocument, clear: bool = False) -> list[CourierDocument]:
-    request = operations_pb.AdmitCourierRequest(courier_id="bo", documents=documents, clear_documents=clear, **OLU)
+async def read_documents(here: Coop, *documents: pb.CourierDocument, clear: bool = False) -> list[pb.CourierDocument]:
+    request = pb.AdmitCourierRequest(courier_id="bo", documents=documents, clear_documents=clear, **OLU)
     return list((await here.olu.call(request)).admission.documents)
 
 
 async def test_an_admission_keeps_omitted_documents_and_expiry_dates(coop) -> None:
     async with coop() as here:
         soon, later = (timestamp(here.market.clock.now() + days * DAY_US) for days in (30, 400))
-        licence = CourierDocument(kind="licence", reference="L-1", expire_time=soon)
-        insurance = CourierDocument(kind="insurance", reference="I-1", expire_time=soon)
+        licence = pb.CourierDocument(kind="licence", reference="L-1", expire_time=soon)
+        insurance = pb.CourierDocument(kind="insurance", reference="I-1", expire_time=soon)
         await read_documents(here, licence, insurance)
 
         insurance.expire_time.CopyFrom(later)
         assert await read_documents(here, insurance) == [licence, insurance]
-        undated = CourierDocument(kind="licence", reference="L-1")
+        undated = pb.CourierDocument(kind="licence", reference="L-1")
         assert await read_documents(here, undated) == [licence, insurance]
         assert await read_documents(here, undated, clear=True) == [undated]
 
 
 async def test_a_tariff_for_one_kind_of_job_keeps_the_other(coop) -> None:
-    ride, delivery = (Tariff(kind=f"JOB_KIND_{kind}", base=400) for kind in ("RIDE", "DELIVERY"))
+    ride, delivery = (pb.Tariff(kind=f"JOB_KIND_{kind}", base=400) for kind in ("RIDE", "DELIVERY"))
     async with coop() as here:
         for fares, clear, expected in [([ride], False, [ride]), ([delivery], False, [ride, delivery]), ([], True, [])]:
-            request = operations_pb.SetClientTariffRequest(client_id="shop", fares=fares, clear_fares=clear, **OLU)
+            request = pb.SetClientTariffRequest(client_id="shop", fares=fares, clear_fares=clear, **OLU)
             assert list((await here.olu.call(request)).tariff.fares) == expected
 
 
 async def test_a_clients_tariff_loses_no_rate_by_omission(coop) -> None:
     async with coop() as here:
-        request = operations_pb.SetClientTariffRequest(client_id="shop", **OLU)
+        request = pb.SetClientTariffRequest(client_id="shop", **OLU)
         request.fares.add(kind="JOB_KIND_RIDE", base=400, per_km=100)
         await here.olu.call(copy_message(request))
 
@@ -118,7 +111,7 @@ async def test_zones_are_removed_only_by_an_edit_of_a_version_or_an_empty_collec
     async with coop() as here:
 
         async def publish(*features: dict, based_on: int = 0) -> tuple[list[str], int]:
-            response = await here.olu.call(SetZonesRequest(geojson=collection(*features), based_on=based_on))
+            response = await here.olu.call(pb.SetZonesRequest(geojson=collection(*features), based_on=based_on))
             return [zone.name for zone in queries.zones(here.market.host.runtime.market).zones], response.version
 
         await publish(town)
@@ -132,7 +125,7 @@ async def test_zones_are_removed_only_by_an_edit_of_a_version_or_an_empty_collec
 async def test_a_role_is_added_to_a_profile(coop) -> None:
     async with coop() as here:
         for role, clear, expected in [("client", False, 1), ("courier", False, 2), ("courier", True, 1)]:
-            response = await here.olu.call(SetProfileRequest(person_id="bo", roles=[role], clear_roles=clear))
+            response = await here.olu.call(pb.SetProfileRequest(person_id="bo", roles=[role], clear_roles=clear))
             assert (role in response.profile.roles, len(response.profile.roles)) == (True, expected)
 
 
@@ -143,20 +136,22 @@ async def test_a_webhook_keeps_its_event_types(coop) -> None:
             ({}, ["job_placed"]),
             ({"clear_kinds": True}, []),
         ]:
-            await here.olu.call(SetWebhookRequest(name="books", url="http://127.0.0.1:9/", **fields))
-            assert (await here.olu.call(ListWebhooksRequest())).webhooks[0].kinds == kinds
+            await here.olu.call(pb.SetWebhookRequest(name="books", url="http://127.0.0.1:9/", **fields))
+            assert (await here.olu.call(pb.ListWebhooksRequest())).webhooks[0].kinds == kinds
 
 
 async def test_a_corrected_shift_keeps_its_breaks(coop) -> None:
     async with coop("employment.hourly_wage = 1400") as here:
-        await here.olu.call(SetProfileRequest(person_id="bo", roles=["courier"]))
+        await here.olu.call(pb.SetProfileRequest(person_id="bo", roles=["courier"]))
         await here.go_to("2027-11", 86_400)
         start_s = here.market.clock.now() // 10**6 - 9 * 3600
 
         shift_id = 0
         for hours, breaks, gross in [(8, {"seconds": 3600}, 7 * 1400), (7, None, 6 * 1400), (7, {}, 7 * 1400)]:
             times = {"start_time": {"seconds": start_s}, "end_time": {"seconds": start_s + hours * 3600}}
-            await here.olu.call(CorrectShiftRequest(courier_id="bo", shift_id=shift_id, breaks=breaks, **times, **OLU))
-            (row,) = (await here.olu.call(GetTimesheetRequest(courier_id="bo"))).rows
+            await here.olu.call(
+                pb.CorrectShiftRequest(courier_id="bo", shift_id=shift_id, breaks=breaks, **times, **OLU)
+            )
+            (row,) = (await here.olu.call(pb.GetTimesheetRequest(courier_id="bo"))).rows
             assert row.shift.gross_minor_units == gross
             shift_id = row.shift.shift_id

@@ -17,16 +17,7 @@ from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.market import queries
 from dispatcher.market.job_model.stops import DROPOFF_ID
 from geo.units import to_e7
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import tracking_pb2 as tracking_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOnlineRequest
-from gig.v1.job_service_pb2 import PlaceJobRequest, QuoteJobRequest
-from gig.v1.operations_service_pb2 import Assignment
-from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
-from gig.v1.people_service_pb2 import SetProfileRequest
-from gig.v1.transparency_service_pb2 import ASSIGNMENT_MODE_AGREED
+from gig.v1 import pb
 from services.worker.market_host import MarketHost
 from services.worker.methods.availability import AvailabilityByArea
 from services.worker.methods.tracking import LINK_LIFETIME_US, Tracker, derive_link_secret
@@ -38,10 +29,10 @@ HOME = (48.8012, 2.3012)
 SHOP = (48.8234, 2.3234)
 OTHER_DOOR = (48.8334, 2.3334)
 DOOR = (48.8434, 2.3434)
-RIDE = types_pb.JOB_KIND_RIDE
-ARRIVED = courier_pb.PROGRESS_STEP_ARRIVED
+RIDE = pb.JOB_KIND_RIDE
+ARRIVED = pb.PROGRESS_STEP_ARRIVED
 OFFICE = "+376 800 000"
-CAR = types_pb.VehicleDescription(plate="K 4711", colour="white", make_and_model="Toyota Corolla")
+CAR = pb.VehicleDescription(plate="K 4711", colour="white", make_and_model="Toyota Corolla")
 SHARED: dict[str, Any] = {"phone": "+376 300 001", "shares_phone": True, "vehicle": CAR}
 
 
@@ -55,43 +46,41 @@ class Delivery:
     async def do(self, command: Command) -> None:
         await self.host.runtime.submit(command, lambda _market: None)
 
-    async def place(self, job_id: str = "job", kind=types_pb.JOB_KIND_DELIVERY, **more: object) -> None:
+    async def place(self, job_id: str = "job", kind=pb.JOB_KIND_DELIVERY, **more: object) -> None:
         wanted = spec(SHOP, DOOR, kind=kind, **more)
-        await self.do(Command(PlaceJobRequest(client_id="ann", spec=wanted), item_id=job_id))
+        await self.do(Command(pb.PlaceJobRequest(client_id="ann", spec=wanted), item_id=job_id))
 
     async def pick_up(self) -> None:
         await self.assign()
-        await self.step(courier_pb.PROGRESS_STEP_PICKED_UP)
+        await self.step(pb.PROGRESS_STEP_PICKED_UP)
 
     async def assign(self) -> None:
-        await self.do(Command(GoOnlineRequest(courier_id="bo", online=go_online(HOME))))
-        agreed = Assignment(courier_id="bo", mode=ASSIGNMENT_MODE_AGREED, evidence="by phone")
+        await self.do(Command(pb.GoOnlineRequest(courier_id="bo", online=go_online(HOME))))
+        agreed = pb.Assignment(courier_id="bo", mode=pb.ASSIGNMENT_MODE_AGREED, evidence="by phone")
         await self.do(intervention("assign_job", "job", operator_id="olu", reason="a test", assignment=agreed))
 
-    async def step(self, step: courier_pb.ProgressStep.ValueType, **more) -> None:
+    async def step(self, step: pb.ProgressStep.ValueType, **more) -> None:
         await self.do(
             intervention("complete_job", "job", operator_id="olu", reason="a test", completion={"step": step, **more})
         )
 
     async def find_nobody(self, stop_id: int) -> None:
-        await self.step(courier_pb.PROGRESS_STEP_ARRIVED, stop=stop_id)
+        await self.step(pb.PROGRESS_STEP_ARRIVED, stop=stop_id)
         self.wait(1200 * SECOND)
-        await self.step(courier_pb.PROGRESS_STEP_FAILED, stop=stop_id, nobody_there=True)
+        await self.step(pb.PROGRESS_STEP_FAILED, stop=stop_id, nobody_there=True)
 
     def wait(self, duration_us: int) -> None:
         self.host.clock.not_before(self.host.clock.now() + duration_us)
 
-    async def track(self, job_id: str = "job", secret: str = "", stars: int = 0) -> tracking_pb.Tracking:
-        request = tracking_pb.TrackingRequest(
-            secret=secret or derive_link_secret(self.host.market, job_id), stars=stars
-        )
+    async def track(self, job_id: str = "job", secret: str = "", stars: int = 0) -> pb.Tracking:
+        request = pb.TrackingRequest(secret=secret or derive_link_secret(self.host.market, job_id), stars=stars)
         return await self._tracker.track(request)
 
 
 @pytest.fixture
 async def delivery(pool) -> AsyncIterator[Delivery]:
     rules = policy.load("delivery")
-    rules.jobs.nobody_there.follow_up = job_pb.FOLLOW_UP_KIND_RETURN
+    rules.jobs.nobody_there.follow_up = pb.FOLLOW_UP_KIND_RETURN
     host = market_host(pool, chosen=rules)
     await host.start()
     yield Delivery(host)
@@ -99,18 +88,18 @@ async def delivery(pool) -> AsyncIterator[Delivery]:
 
 
 def test_the_view_has_no_field_for_a_person_s_id_or_a_list_of_stops() -> None:
-    fields = list(walk_fields(get_descriptor(tracking_pb.Tracking)))
+    fields = list(walk_fields(get_descriptor(pb.Tracking)))
     assert not [one.name for one in fields if one.name in PERSON_ID_FIELDS]
-    assert [one.name for one in fields if one.message_type is types_pb.Place.DESCRIPTOR] == ["dropoff", "pickup"]
+    assert [one.name for one in fields if one.message_type is pb.Place.DESCRIPTOR] == ["dropoff", "pickup"]
 
 
 async def test_the_link_of_a_parcel_never_has_the_sender_s_door_the_price_or_a_phone_number(delivery) -> None:
-    await delivery.do(Command(SetProfileRequest(person_id="bo", **SHARED), caller_id="bo", role="courier"))
-    await delivery.place(goods=types_pb.GOODS_PARCEL, pays_cash=True)
+    await delivery.do(Command(pb.SetProfileRequest(person_id="bo", **SHARED), caller_id="bo", role="courier"))
+    await delivery.place(goods=pb.GOODS_PARCEL, pays_cash=True)
     views = [await delivery.track()]
     await delivery.assign()
     views.append(await delivery.track())
-    for step in (ARRIVED, courier_pb.PROGRESS_STEP_PICKED_UP, courier_pb.PROGRESS_STEP_COMPLETED):
+    for step in (ARRIVED, pb.PROGRESS_STEP_PICKED_UP, pb.PROGRESS_STEP_COMPLETED):
         await delivery.step(step)
         views.append(await delivery.track())
 
@@ -141,7 +130,7 @@ async def test_a_shown_eta_is_scored_once_by_the_time_that_remained(pool) -> Non
     eta_s = host.courier_views.get_views(["job"])["job"].courier.expected_dropoff_time.seconds
     await delivery.track()
     delivery.wait(200 * SECOND)
-    await delivery.step(courier_pb.PROGRESS_STEP_COMPLETED)
+    await delivery.step(pb.PROGRESS_STEP_COMPLETED)
     end_s = (await delivery.track()).end_time.seconds
 
     labels = {"market": host.market_id, "remaining": "2-5 min"}
@@ -153,7 +142,7 @@ async def test_a_shown_eta_is_scored_once_by_the_time_that_remained(pool) -> Non
 async def test_the_key_of_one_job_opens_no_other(delivery) -> None:
     await delivery.place()
     await delivery.place("other")
-    await delivery.do(Command(QuoteJobRequest(client_id="ann", spec=spec(SHOP, DOOR)), item_id="quote"))
+    await delivery.do(Command(pb.QuoteJobRequest(client_id="ann", spec=spec(SHOP, DOOR)), item_id="quote"))
     own = derive_link_secret(delivery.host.market, "job")
     assert (await delivery.track(secret=own)).number == 1
     closed = (derive_link_secret(delivery.host.market, job_id) for job_id in ("quote", "unknown"))
@@ -163,7 +152,7 @@ async def test_the_key_of_one_job_opens_no_other(delivery) -> None:
 
 
 async def test_the_range_begins_as_the_estimate_of_the_order_and_narrows_around_the_eta(delivery) -> None:
-    await delivery.do(Command(GoOnlineRequest(courier_id="cy", online=go_online(SHOP))))
+    await delivery.do(Command(pb.GoOnlineRequest(courier_id="cy", online=go_online(SHOP))))
     await delivery.place()
     first = await delivery.track()
     arrival = queries.job(delivery.host.market, "job").arrival
@@ -177,24 +166,24 @@ async def test_the_range_begins_as_the_estimate_of_the_order_and_narrows_around_
 async def test_the_courier_is_not_shown_exactly_before_another_door_of_the_job(delivery) -> None:
     await delivery.place(stops=[stop(OTHER_DOOR)])
     await delivery.pick_up()
-    await delivery.step(courier_pb.PROGRESS_STEP_ARRIVED, stop=1)
+    await delivery.step(pb.PROGRESS_STEP_ARRIVED, stop=1)
     here = {"latitude": OTHER_DOOR[0], "longitude": OTHER_DOOR[1]}
-    exact = job_pb.JobCourier(position=here, accuracy_metres=8)
+    exact = pb.JobCourier(position=here, accuracy_metres=8)
     for stops_before in (1, 0):
         shown = queries.courier_for_recipient(delivery.host.market, queries.job(delivery.host.market, "job"), exact)
         assert (shown.stops_before, shown.position.latitude) == (stops_before, 48.83)
-        await delivery.step(courier_pb.PROGRESS_STEP_COMPLETED, stop=stops_before)
+        await delivery.step(pb.PROGRESS_STEP_COMPLETED, stop=stops_before)
 
 
 async def test_the_return_of_the_goods_shows_neither_the_pickup_nor_the_courier(delivery) -> None:
     await delivery.place()
     await delivery.pick_up()
-    await delivery.step(courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF)
+    await delivery.step(pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF)
     delivery.wait(3600 * SECOND)
-    await delivery.step(courier_pb.PROGRESS_STEP_FAILED, nobody_there=True)
+    await delivery.step(pb.PROGRESS_STEP_FAILED, nobody_there=True)
     shown = await delivery.track()
-    assert queries.job(delivery.host.market, "job").state == job_pb.JOB_STATE_PICKED_UP
-    assert (shown.state, shown.HasField("dropoff"), shown.HasField("courier")) == (job_pb.JOB_STATE_FAILED, 0, 0)
+    assert queries.job(delivery.host.market, "job").state == pb.JOB_STATE_PICKED_UP
+    assert (shown.state, shown.HasField("dropoff"), shown.HasField("courier")) == (pb.JOB_STATE_FAILED, 0, 0)
 
 
 async def test_a_link_rates_once_also_after_the_job_has_left_the_memory_and_ends_after_a_day(delivery) -> None:
@@ -202,7 +191,7 @@ async def test_a_link_rates_once_also_after_the_job_has_left_the_memory_and_ends
     await delivery.pick_up()
     with pytest.raises(WrongState):
         await delivery.track(stars=1)
-    await delivery.step(courier_pb.PROGRESS_STEP_COMPLETED)
+    await delivery.step(pb.PROGRESS_STEP_COMPLETED)
     delivery.wait(LINK_LIFETIME_US - 600 * SECOND)
     await delivery.place("other")
     assert queries.jobs(delivery.host.market).get("job") is None
@@ -215,12 +204,12 @@ async def test_a_link_rates_once_also_after_the_job_has_left_the_memory_and_ends
 
 
 async def test_a_link_shows_the_delivery_again_when_a_second_attempt_replaces_the_return(delivery) -> None:
-    await delivery.place(proof=job_pb.PROOF_KIND_CODE)
+    await delivery.place(proof=pb.PROOF_KIND_CODE)
     await delivery.pick_up()
     first = await delivery.track()
     await delivery.find_nobody(DROPOFF_ID)
     assert not (await delivery.track()).HasField("end_time")
-    await delivery.step(courier_pb.PROGRESS_STEP_TRY_AGAIN)
+    await delivery.step(pb.PROGRESS_STEP_TRY_AGAIN)
     again = await delivery.track()
     assert (again.state, again.dropoff, again.dropoff_code) == (first.state, first.dropoff, first.dropoff_code)
     assert all((again.dropoff_code, again.HasField("courier"), again.HasField("expected_time")))
@@ -228,21 +217,21 @@ async def test_a_link_shows_the_delivery_again_when_a_second_attempt_replaces_th
 
 async def test_a_link_shows_nothing_of_a_second_attempt_at_another_door(delivery) -> None:
     await delivery.place(
-        stops=[stop(OTHER_DOOR, proof=job_pb.PROOF_KIND_CODE, unloaded={"parcels": 1})], load={"parcels": 2}
+        stops=[stop(OTHER_DOOR, proof=pb.PROOF_KIND_CODE, unloaded={"parcels": 1})], load={"parcels": 2}
     )
     await delivery.pick_up()
     own = (await delivery.track()).dropoff
     await delivery.find_nobody(1)
-    await delivery.step(courier_pb.PROGRESS_STEP_COMPLETED, stop=DROPOFF_ID)
-    await delivery.step(courier_pb.PROGRESS_STEP_TRY_AGAIN, stop=1)
+    await delivery.step(pb.PROGRESS_STEP_COMPLETED, stop=DROPOFF_ID)
+    await delivery.step(pb.PROGRESS_STEP_TRY_AGAIN, stop=1)
     shown = await delivery.track()
-    assert (shown.state, shown.dropoff, shown.dropoff_code) == (job_pb.JOB_STATE_COMPLETED, own, "")
+    assert (shown.state, shown.dropoff, shown.dropoff_code) == (pb.JOB_STATE_COMPLETED, own, "")
     assert not shown.HasField("courier")
 
 
 async def test_a_meal_shows_its_ready_time_until_the_pickup_and_a_parcel_its_promise(delivery) -> None:
     await delivery.place()
-    await delivery.place("parcel", goods=types_pb.GOODS_PARCEL)
+    await delivery.place("parcel", goods=pb.GOODS_PARCEL)
     meal = await delivery.track()
     parcel = await delivery.track("parcel")
     jobs = queries.jobs(delivery.host.market)
@@ -263,7 +252,7 @@ async def taxi(pool) -> AsyncIterator[Delivery]:
     rules.office_phone = OFFICE
     rules.jobs.no_show_after.seconds = 300
     del rules.expenses[:]
-    rules.expenses.add(kind=job_pb.EXPENSE_KIND_TOLL, most_minor_units=1000)
+    rules.expenses.add(kind=pb.EXPENSE_KIND_TOLL, most_minor_units=1000)
     for fare in rules.fares:
         fare.per_minute = 0
         fare.waiting_per_minute = 60
@@ -299,7 +288,7 @@ async def test_a_rider_sees_where_and_when_the_car_comes_and_then_how_long_it_wa
     assert (waiting.HasField("pickup"), waiting.HasField("expected_pickup_time")) == (True, False)
     assert waiting.courier.free_wait_end_time.seconds == arrived.seconds + 120
 
-    await taxi.step(courier_pb.PROGRESS_STEP_PICKED_UP)
+    await taxi.step(pb.PROGRESS_STEP_PICKED_UP)
     riding = await taxi.track()
     assert not any((riding.HasField("pickup"), riding.courier.HasField("free_wait_end_time"), riding.HasField("fare")))
 
@@ -311,19 +300,19 @@ async def test_a_booking_without_a_driver_shows_its_pickup_time(taxi) -> None:
 
 
 async def test_a_rider_gets_the_vehicle_and_a_number_to_call_from_acceptance_until_the_end(taxi) -> None:
-    await taxi.do(Command(SetProfileRequest(person_id="bo", phone=SHARED["phone"], vehicle=CAR), caller_id="olu"))
+    await taxi.do(Command(pb.SetProfileRequest(person_id="bo", phone=SHARED["phone"], vehicle=CAR), caller_id="olu"))
     await taxi.place(kind=RIDE)
     assert not (await taxi.track()).HasField("courier")
 
     await taxi.assign()
     for shares_phone, phone in ((False, OFFICE), (True, SHARED["phone"]), (False, OFFICE)):
-        choice = SetProfileRequest(person_id="bo", shares_phone=shares_phone)
+        choice = pb.SetProfileRequest(person_id="bo", shares_phone=shares_phone)
         await taxi.do(Command(choice, caller_id="bo", role="courier"))
         for shown in ((await taxi.track()).courier, taxi.host.courier_views.get_views(["job"])["job"].courier):
             assert (shown.vehicle, shown.phone) == (CAR, phone)
 
-    await taxi.step(courier_pb.PROGRESS_STEP_PICKED_UP)
-    await taxi.step(courier_pb.PROGRESS_STEP_COMPLETED)
+    await taxi.step(pb.PROGRESS_STEP_PICKED_UP)
+    await taxi.step(pb.PROGRESS_STEP_COMPLETED)
     assert not (await taxi.track()).HasField("courier")
     assert not taxi.host.courier_views.get_views(["job"])
 
@@ -334,15 +323,15 @@ async def test_a_rider_gets_the_vehicle_and_a_number_to_call_from_acceptance_unt
 async def test_only_a_rider_who_pays_sees_the_bill_and_never_the_pay(taxi, passenger, pays_cash, is_shown) -> None:
     await taxi.place(kind=RIDE, pays_cash=pays_cash, content={"pickup": {"contact_name": passenger}})
     await taxi.pick_up()
-    toll = AddExpenseRequest(courier_id="bo", job_id="job", kind=job_pb.EXPENSE_KIND_TOLL, minor_units=250)
+    toll = pb.AddExpenseRequest(courier_id="bo", job_id="job", kind=pb.EXPENSE_KIND_TOLL, minor_units=250)
     await taxi.do(Command(toll))
-    await taxi.step(courier_pb.PROGRESS_STEP_COMPLETED)
-    await taxi.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=100)))
+    await taxi.step(pb.PROGRESS_STEP_COMPLETED)
+    await taxi.do(Command(pb.AddTipRequest(client_id="ann", job_id="job", minor_units=100)))
 
     shown = await taxi.track()
     fare = queries.job(taxi.host.market, "job").fare.total.minor_units
-    bill = job_pb.JobMoney(fare_minor_units=fare, expenses_minor_units=250, tip_minor_units=100)
-    assert shown.money == (bill if is_shown else job_pb.JobMoney())
+    bill = pb.JobMoney(fare_minor_units=fare, expenses_minor_units=250, tip_minor_units=100)
+    assert shown.money == (bill if is_shown else pb.JobMoney())
     assert sum(line.minor_units for line in shown.fare.lines if line.rule) == fare * is_shown
     assert [expense.minor_units for expense in shown.expenses] == [250] * is_shown
 
@@ -350,7 +339,7 @@ async def test_only_a_rider_who_pays_sees_the_bill_and_never_the_pay(taxi, passe
 async def test_a_patient_who_hands_over_a_little_cash_does_not_see_the_clinics_bill(taxi) -> None:
     await taxi.place(kind=RIDE, content={"pickup": {"contact_name": "A patient"}})
     await taxi.pick_up()
-    await taxi.step(courier_pb.PROGRESS_STEP_COMPLETED, cash_minor_units=200)
+    await taxi.step(pb.PROGRESS_STEP_COMPLETED, cash_minor_units=200)
 
     shown = await taxi.track()
     assert not shown.HasField("money")
@@ -361,17 +350,17 @@ async def test_a_waiting_ride_has_an_estimate_only_if_a_courier_is_left_for_it(t
     await taxi.place(kind=RIDE)
     await taxi.place("second", kind=RIDE)
     alone = await taxi.track()
-    assert (alone.shortage, alone.HasField("expected_pickup_time")) == (job_pb.SHORTAGE_NOBODY_ONLINE, False)
+    assert (alone.shortage, alone.HasField("expected_pickup_time")) == (pb.SHORTAGE_NOBODY_ONLINE, False)
 
-    await taxi.do(Command(GoOnlineRequest(courier_id="bo", online=go_online(SHOP, "CAR"))))
+    await taxi.do(Command(pb.GoOnlineRequest(courier_id="bo", online=go_online(SHOP, "CAR"))))
     first = await taxi.track()
     second = await taxi.track("second")
-    assert (first.shortage, first.HasField("expected_pickup_time")) == (job_pb.SHORTAGE_UNSPECIFIED, True)
-    assert (second.shortage, second.HasField("expected_pickup_time")) == (job_pb.SHORTAGE_NOBODY_FREE, False)
+    assert (first.shortage, first.HasField("expected_pickup_time")) == (pb.SHORTAGE_UNSPECIFIED, True)
+    assert (second.shortage, second.HasField("expected_pickup_time")) == (pb.SHORTAGE_NOBODY_FREE, False)
 
 
 async def test_a_delivery_that_can_be_bundled_keeps_its_estimate(delivery) -> None:
-    await delivery.do(Command(GoOnlineRequest(courier_id="bo", online=go_online(SHOP))))
+    await delivery.do(Command(pb.GoOnlineRequest(courier_id="bo", online=go_online(SHOP))))
     await delivery.place()
     await delivery.place("second")
     assert (await delivery.track("second")).HasField("expected_time")

@@ -8,12 +8,7 @@ from dispatcher import policy
 from dispatcher.ledger.accounts import CLIENT_CASH, COURIER_CASH
 from dispatcher.ledger.journal import CLIENT, COURIER
 from gig.client import AsyncOperatorClient, AsyncRiderClient
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.operations_service_pb2 import ListOpenAccountsRequest
-from gig.v1.pay_service_pb2 import GetStatementRequest
+from gig.v1 import pb
 from tests.support.accounts import payment_of
 from tests.support.hand_market import hand_market
 from tests.support.signing import WALLET
@@ -35,14 +30,14 @@ async def test_a_shop_that_owes_money_cannot_vanish_and_a_payout_is_no_earning(p
         job_id = (await market.jobs.PlaceJob(place_request("the.shop", HERE, collect_minor_units=100))).job.job_id
         await market.round()
         await bo.accept((await bo.offer()).offer_id)
-        (job,) = (await market.couriers.GetCourier(courier_pb.GetCourierRequest(courier_id="bo"))).jobs
-        assert [(due.purpose, due.amount.minor_units) for due in job.cash] == [(job_pb.STOP_PURPOSE_DROPOFF, 100)]
+        (job,) = (await market.couriers.GetCourier(pb.GetCourierRequest(courier_id="bo"))).jobs
+        assert [(due.purpose, due.amount.minor_units) for due in job.cash] == [(pb.STOP_PURPOSE_DROPOFF, 100)]
         for step in ("PICKED_UP", "COMPLETED"):
             await bo.report(job_id, step)
         bo.cut()
         money = (await olu.job(job_id)).money
-        first = await olu.call(ListOpenAccountsRequest(page_size=1))
-        rest = await olu.call(ListOpenAccountsRequest(page_token=first.next_page_token))
+        first = await olu.call(pb.ListOpenAccountsRequest(page_size=1))
+        rest = await olu.call(pb.ListOpenAccountsRequest(page_token=first.next_page_token))
         listed = {(one.person_id, one.account): one for one in (*first.accounts, *rest.accounts)}
         assert {key: one.balance.minor_units for key, one in listed.items()} == {
             ("the.shop", CLIENT): -money.fare_minor_units,
@@ -51,14 +46,14 @@ async def test_a_shop_that_owes_money_cannot_vanish_and_a_payout_is_no_earning(p
             ("bo", COURIER_CASH): -100,
         }
 
-        before = await olu.call(GetStatementRequest(worker_id="bo"))
+        before = await olu.call(pb.GetStatementRequest(worker_id="bo"))
         assert before.account.accounts == [listed["bo", COURIER], listed["bo", COURIER_CASH]]
         await olu.call(payment_of(listed["bo", COURIER], reference="PAYOUT-7"))
-        after = await olu.call(GetStatementRequest(worker_id="bo"))
+        after = await olu.call(pb.GetStatementRequest(worker_id="bo"))
         assert (after.total, after.lines, after.tasks) == (before.total, before.lines, before.tasks)
         cash, payout = after.transfers
         assert (cash.job_id, cash.account, cash.minor_units) == (job_id, COURIER_CASH, -100)
-        assert (payout.kind, payout.minor_units) == (types_pb.PRICE_LINE_KIND_SETTLEMENT, -money.pay_minor_units)
+        assert (payout.kind, payout.minor_units) == (pb.PRICE_LINE_KIND_SETTLEMENT, -money.pay_minor_units)
         assert after.account.accounts == [listed["bo", COURIER_CASH]]
         files = await export(market.transparency, "courier", "bo")
         assert [row["rule"] for row in files["transfers"]] == ["", "PAYOUT-7"]
@@ -68,13 +63,13 @@ async def test_a_shop_that_owes_money_cannot_vanish_and_a_payout_is_no_earning(p
         wait = postponed.due_time.ToDatetime() - postponed.request_time.ToDatetime()
         assert timedelta(days=28) <= wait <= timedelta(days=31)
         assert (await shop.account()).account.postponed_erasure == postponed
-        (item,) = await market.attention(oversight_pb.ATTENTION_KIND_POSTPONED_ERASURE)
+        (item,) = await market.attention(pb.ATTENTION_KIND_POSTPONED_ERASURE)
         assert item.sentence.startswith("Person the.shop has asked for erasure, and owes $")
         await olu.call(payment_of(listed["the.shop", CLIENT_CASH]))
         payment = payment_of(listed["the.shop", CLIENT], request_id="paid", reference="INV-1")
         await olu.call(payment)
         assert [line.rule for line in (await shop.account()).transfers] == ["", "T-1", "INV-1"]
         assert (await shop.erase_my_data()).pseudonym
-        assert await market.attention(oversight_pb.ATTENTION_KIND_POSTPONED_ERASURE) == []
+        assert await market.attention(pb.ATTENTION_KIND_POSTPONED_ERASURE) == []
         await olu.call(payment)  # a repeated call
         assert not any(b"the.shop" in event.SerializeToString() for event in await market.log())

@@ -18,9 +18,7 @@ from dispatcher.ledger.accounts import CLIENT_CASH, COURIER_CASH
 from dispatcher.ledger.journal import CLIENT, COURIER
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import queries
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.pay_service_pb2 import AddTipRequest
+from gig.v1 import pb
 from tests.services.worker.money.test_held_money import decide
 from tests.sizes import costly
 from tests.support.accounts import open_balances
@@ -28,7 +26,7 @@ from tests.support.coop import MONTHS, OLU, Coop
 from tests.support.kit import THERE, intervention, place_at
 from tests.support.logs import violations
 
-PARCEL = {"kind": types_pb.JOB_KIND_DELIVERY, "collect_minor_units": 3500}
+PARCEL = {"kind": pb.JOB_KIND_DELIVERY, "collect_minor_units": 3500}
 
 
 async def correct(coop: Coop, kind: str, job_id: str, **correction: Any) -> None:
@@ -63,7 +61,7 @@ async def test_after_a_delivery_is_taken_back_the_books_are_as_if_it_had_not_hap
         ledger, faults = check_ledger(log)
         totals = (*ledger.accounts.values(), *ledger.lines.values(), *ledger.held.values())
         assert (faults, violations(log), any(totals), open_balances(here.market.host.market)) == ([], [], False, {})
-        assert (await here.olu.job(job_id)).money == job_pb.JobMoney()
+        assert (await here.olu.job(job_id)).money == pb.JobMoney()
 
 
 async def test_a_delivery_is_taken_back_once_and_a_linked_job_has_its_fare(coop) -> None:
@@ -75,14 +73,14 @@ async def test_a_delivery_is_taken_back_once_and_a_linked_job_has_its_fare(coop)
 
         old = await here.olu.job(job_id)
         new = await here.olu.job(old.replaced_by.job_id)
-        assert (old.state, old.outcome) == (job_pb.JOB_STATE_COMPLETED, job_pb.JOB_OUTCOME_TAKEN_BACK)
-        assert (new.state, new.replaces.job_id, new.fare) == (job_pb.JOB_STATE_QUEUED, job_id, old.fare)
+        assert (old.state, old.outcome) == (pb.JOB_STATE_COMPLETED, pb.JOB_OUTCOME_TAKEN_BACK)
+        assert (new.state, new.replaces.job_id, new.fare) == (pb.JOB_STATE_QUEUED, job_id, old.fare)
         assert (new.stops[0].place, new.stops[1].collect_minor_units) == (place_at(THERE), 3500)
 
         with pytest.raises(WrongState, match="already been reversed"):
             await correct(here, "take_back_delivery", job_id)
         with pytest.raises(WrongState, match="only a completed job"):
-            await here.do(Command(AddTipRequest(client_id="shop", job_id=job_id, minor_units=300)))
+            await here.do(Command(pb.AddTipRequest(client_id="shop", job_id=job_id, minor_units=300)))
         with pytest.raises(WrongState, match="has not ended"):
             await correct(here, "add_charge", new.job_id, charge_minor_units=100)
 

@@ -6,13 +6,7 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.ledger.ledger_check import check_ledger
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import HERE
 from tests.support.signing import WALLET
@@ -22,8 +16,8 @@ from tests.support.stream import CourierClient, place_request
 async def decide(market: HandMarket, reviewer: str, outcome: str) -> None:
     named = {"reviewer_id": reviewer, "request_id": reviewer}
     token = WALLET.reviewer(reviewer)
-    claimed = await market.oversight.ClaimReview(oversight_pb.ClaimReviewRequest(**named), metadata=token)
-    decision = oversight_pb.DecideReviewRequest(
+    claimed = await market.oversight.ClaimReview(pb.ClaimReviewRequest(**named), metadata=token)
+    decision = pb.DecideReviewRequest(
         **named, review_id=claimed.review.review_id, outcome=f"REVIEW_OUTCOME_{outcome}", reason="called the client"
     )
     await market.oversight.DecideReview(decision, metadata=token)
@@ -42,8 +36,8 @@ async def test_a_contest_releases_pay_that_a_review_has_refused(pool, postgres, 
 
         async def amounts() -> tuple[int, ...]:
             """Return paid and held by the statement, then paid, held and refused by the job."""
-            statement = await market.pay.GetStatement(pay_pb.GetStatementRequest(worker_id="bo"))
-            money = (await market.jobs.GetJob(job_service_pb.GetJobRequest(job_id=job.job_id))).job.money
+            statement = await market.pay.GetStatement(pb.GetStatementRequest(worker_id="bo"))
+            money = (await market.jobs.GetJob(pb.GetJobRequest(job_id=job.job_id))).job.money
             of_job = money.pay_minor_units, money.held_minor_units, money.refused_minor_units
             return statement.total.minor_units, statement.held.minor_units, *of_job
 
@@ -55,10 +49,10 @@ async def test_a_contest_releases_pay_that_a_review_has_refused(pool, postgres, 
         await decide(market, "ria", "UPHELD")
         assert await amounts() == (0, 0, 0, 0, pay)
 
-        listed = await market.transparency.ListDecisions(transparency_pb.ListDecisionsRequest(person_id="bo"))
+        listed = await market.transparency.ListDecisions(pb.ListDecisionsRequest(person_id="bo"))
         (flag,) = (one for one in listed.decisions if one.flag.held.minor_units == pay)
         await market.transparency.ContestDecision(
-            transparency_pb.ContestDecisionRequest(
+            pb.ContestDecisionRequest(
                 request_id="contest", person_id="bo", decision_id=flag.decision_id, statement="flat tyre"
             )
         )
@@ -81,7 +75,7 @@ async def test_a_restarted_server_holds_money_too(pool, postgres, tmp_path_facto
     async with hand_market(pool, postgres, tmp_path_factory.mktemp("keys"), chosen, **same) as market:
         for _ in range(3):
             await market.pass_(3600)
-        statement = await market.pay.GetStatement(pay_pb.GetStatementRequest(worker_id="bo"))
+        statement = await market.pay.GetStatement(pb.GetStatementRequest(worker_id="bo"))
         assert (statement.total.minor_units, statement.held) == (0, job.pay.total)
 
 
@@ -92,18 +86,16 @@ async def test_the_client_refunds_a_toll_and_the_statement_shows_it(pool, postgr
 
         request = place_request("ann", HERE)
         quote = (
-            await market.jobs.QuoteJob(
-                job_service_pb.QuoteJobRequest(request_id="q", client_id="ann", spec=request.spec)
-            )
+            await market.jobs.QuoteJob(pb.QuoteJobRequest(request_id="q", client_id="ann", spec=request.spec))
         ).quote
-        assert {limit.kind: limit.most_minor_units for limit in quote.expenses}[job_pb.EXPENSE_KIND_TOLL] == 5000
+        assert {limit.kind: limit.most_minor_units for limit in quote.expenses}[pb.EXPENSE_KIND_TOLL] == 5000
 
         placed = (await market.jobs.PlaceJob(request)).job
         await market.round()
         await bo.accept((await bo.offer()).offer_id)
         await bo.report(placed.job_id, "PICKED_UP")
 
-        toll = pay_pb.AddExpenseRequest(
+        toll = pb.AddExpenseRequest(
             request_id="toll", courier_id=bo.courier_id, job_id=placed.job_id, kind="EXPENSE_KIND_TOLL", minor_units=450
         )
         for _ in range(2):
@@ -111,13 +103,13 @@ async def test_the_client_refunds_a_toll_and_the_statement_shows_it(pool, postgr
 
         await market.pass_(240)
         door = placed.stops[-1].place.position
-        await bo.done(locations=courier_pb.LocationBatch(latitudes=[door.latitude], longitudes=[door.longitude]))
+        await bo.done(locations=pb.LocationBatch(latitudes=[door.latitude], longitudes=[door.longitude]))
         await bo.report(placed.job_id, "COMPLETED")
-        job = (await market.jobs.GetJob(job_service_pb.GetJobRequest(job_id=placed.job_id))).job
+        job = (await market.jobs.GetJob(pb.GetJobRequest(job_id=placed.job_id))).job
         assert (list(job.expenses), job.money.expenses_minor_units) == ([expense], 450)
 
-        statement = await market.pay.GetStatement(pay_pb.GetStatementRequest(worker_id=bo.courier_id))
-        (line,) = (line for line in statement.lines if line.kind == types_pb.PRICE_LINE_KIND_EXPENSE)
+        statement = await market.pay.GetStatement(pb.GetStatementRequest(worker_id=bo.courier_id))
+        (line,) = (line for line in statement.lines if line.kind == pb.PRICE_LINE_KIND_EXPENSE)
         assert (line.minor_units, line.job_id, line.rule) == (450, job.job_id, "toll, reimbursed by the client")
         assert statement.expenses.minor_units == 450
         assert statement.total.minor_units == job.pay.total.minor_units + 450

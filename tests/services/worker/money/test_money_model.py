@@ -18,10 +18,7 @@ from dispatcher.core.times import timestamp
 from dispatcher.ledger.accounts import CLIENT_CASH, COURIER_CASH, PERSON_PAYS
 from dispatcher.ledger.journal import CLIENT, COURIER
 from dispatcher.market import queries
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1.job_service_pb2 import PlaceJobRequest
-from gig.v1.operations_service_pb2 import ReverseEntryRequest, SettleAccountRequest
-from gig.v1.pay_service_pb2 import GetAccountRequest
+from gig.v1 import pb
 from tests.sizes import costly
 from tests.support.accounts import open_balances, payment_of
 from tests.support.coop import MONTHS, OLU, Coop
@@ -46,7 +43,7 @@ class Purses:
     pouch: Counter[str] = field(default_factory=Counter)
     own: Counter[str] = field(default_factory=Counter)
     entitled: Counter[str] = field(default_factory=Counter)
-    phones: dict[str, tuple[courier_pb.Progress, bool]] = field(default_factory=dict)
+    phones: dict[str, tuple[pb.Progress, bool]] = field(default_factory=dict)
     mistakes: list[tuple[str, int]] = field(default_factory=list)
     jobs: int = 0
     month: int = 0
@@ -66,7 +63,7 @@ class Purses:
         self.entitled.update({courier: pay + tip, client: goods + taken - due - fare - tip})
 
         now = timestamp(self.coop.market.clock.now())
-        report = courier_pb.Progress(job_id=job_id, step="PROGRESS_STEP_COMPLETED", occurred_time=now)
+        report = pb.Progress(job_id=job_id, step="PROGRESS_STEP_COMPLETED", occurred_time=now)
         typed = taken + {"typed too much": 700, "typed too little": -min(taken, 120)}.get(end, 0)
         if typed != due:
             report.cash_minor_units = typed
@@ -96,12 +93,12 @@ class Purses:
         self.jobs += 1
         coop = self.coop
         job_id = f"job-{self.jobs}"
-        await coop.do(Command(courier_pb.GoOnlineRequest(courier_id=courier, online=go_online(HERE))))
-        await coop.do(Command(PlaceJobRequest(client_id=client, spec=spec(**terms)), item_id=job_id))
+        await coop.do(Command(pb.GoOnlineRequest(courier_id=courier, online=go_online(HERE))))
+        await coop.do(Command(pb.PlaceJobRequest(client_id=client, spec=spec(**terms)), item_id=job_id))
         agreed = {"courier_id": courier, "mode": "ASSIGNMENT_MODE_AGREED", "evidence": "by phone"}
         await self._intervene("ASSIGN_JOB", job_id, assignment=agreed)
         job = await coop.olu.job(job_id)
-        await self._report(courier, courier_pb.Progress(job_id=job_id, step="PROGRESS_STEP_PICKED_UP"))
+        await self._report(courier, pb.Progress(job_id=job_id, step="PROGRESS_STEP_PICKED_UP"))
         coop.market.clock.wait(400)
         return job_id, job.fare.total.minor_units, job.pay.total.minor_units
 
@@ -111,10 +108,10 @@ class Purses:
             await self._report(courier, report)
             if is_cancelled:
                 await self._intervene("ACCEPT_REPORT", report.job_id)
-            await self.coop.do(Command(courier_pb.GoOfflineRequest(courier_id=courier)))
+            await self.coop.do(Command(pb.GoOfflineRequest(courier_id=courier)))
 
-    async def _report(self, courier: str, progress: courier_pb.Progress) -> None:
-        await self.coop.do(Command(courier_pb.ReportProgressRequest(courier_id=courier, progress=progress)))
+    async def _report(self, courier: str, progress: pb.Progress) -> None:
+        await self.coop.do(Command(pb.ReportProgressRequest(courier_id=courier, progress=progress)))
 
     async def _intervene(self, kind: str, job_id: str, **more: Any) -> None:
         await self.coop.do(intervention(kind.lower(), job_id, **OLU, **more))
@@ -129,20 +126,20 @@ class Purses:
             self.pouch[courier] -= amount
             entry = {"account": COURIER_CASH, "direction": PERSON_PAYS, "minor_units": amount, "release": is_stolen}
             await self.coop.olu.call(
-                SettleAccountRequest(person_id=courier, reference="box", reason="counted", **entry)
+                pb.SettleAccountRequest(person_id=courier, reference="box", reason="counted", **entry)
             )
 
     async def mistake(self, person: str, which: int, release: bool) -> None:
         """Record an entry although no money has moved."""
         if accounts := queries.balance(self.coop.market.host.market, person).accounts:
             await self.coop.olu.call(payment_of(accounts[which], release=release))
-            found = await self.coop.olu.call(GetAccountRequest(person_id=person))
+            found = await self.coop.olu.call(pb.GetAccountRequest(person_id=person))
             self.mistakes.append((person, found.transfers[-1].sequence))
 
     async def reverse(self) -> None:
         while self.mistakes:
             person, sequence = self.mistakes.pop(0)
-            await self.coop.olu.call(ReverseEntryRequest(person_id=person, sequence=sequence, reason="a mistake"))
+            await self.coop.olu.call(pb.ReverseEntryRequest(person_id=person, sequence=sequence, reason="a mistake"))
 
     async def net(self, person: str) -> None:
         """Let a courier keep banknotes as pay, or deduct a client's fares from their cash."""

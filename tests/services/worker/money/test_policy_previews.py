@@ -11,9 +11,7 @@ import pytest
 
 from dispatcher.core.messages import copy_message
 from dispatcher.policy import apply_changes
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1.policy_pb2 import Policy
-from gig.v1.transparency_service_pb2 import EraseMyDataRequest
+from gig.v1 import pb
 from services.worker.methods import policy_previews
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.previews import flat_policy, store_rides
@@ -35,20 +33,20 @@ def replays(monkeypatch) -> Mock:
     return spy
 
 
-async def preview(market: HandMarket, policy: Policy, role: str = "operator") -> oversight_pb.PolicyPreview:
-    request = oversight_pb.PreviewPolicyRequest(policy=policy)
+async def preview(market: HandMarket, policy: pb.Policy, role: str = "operator") -> pb.PolicyPreview:
+    request = pb.PreviewPolicyRequest(policy=policy)
     return (await market.oversight.PreviewPolicy(request, metadata=caller(role, "olu"))).preview
 
 
-async def announce(market: HandMarket, policy: Policy) -> None:
-    request = oversight_pb.SetPolicyRequest(request_id=str(policy.pays[0].base), operator_id="olu", policy=policy)
-    current = await market.oversight.GetPolicy(oversight_pb.GetPolicyRequest())
+async def announce(market: HandMarket, policy: pb.Policy) -> None:
+    request = pb.SetPolicyRequest(request_id=str(policy.pays[0].base), operator_id="olu", policy=policy)
+    current = await market.oversight.GetPolicy(pb.GetPolicyRequest())
     request.based_on.CopyFrom(current.announced.policy if current.HasField("announced") else current.policy)
     await market.oversight.SetPolicy(request)
 
 
 async def own_pay(market: HandMarket, courier_id: str, reader: str = "") -> tuple[int, int] | None:
-    request = oversight_pb.PreviewMyPayRequest(courier_id=courier_id)
+    request = pb.PreviewMyPayRequest(courier_id=courier_id)
     response = await market.oversight.PreviewMyPay(request, metadata=caller("courier", reader or courier_id))
     return (response.courier.pay.before, response.courier.pay.after) if response.HasField("courier") else None
 
@@ -79,7 +77,7 @@ async def test_a_change_without_prices_is_named_and_not_replayed(market, replays
     policy.matching.weights.job_age = 2
     await announce(market, policy)
 
-    expected = oversight_pb.PolicyPreview(unevaluated_parameters=["matching.weights.job_age"])
+    expected = pb.PolicyPreview(unevaluated_parameters=["matching.weights.job_age"])
     assert await preview(market, policy) == expected
     assert await own_pay(market, "bo") is None
     replays.assert_not_called()
@@ -92,10 +90,10 @@ async def test_a_change_without_prices_is_named_and_not_replayed(market, replays
 async def test_a_courier_gets_no_figure_that_would_omit_part_of_the_change(market, base: int, change: str) -> None:
     await announce(market, apply_changes(flat_policy(base), change))
 
-    request = oversight_pb.PreviewMyPayRequest(courier_id="bo")
+    request = pb.PreviewMyPayRequest(courier_id="bo")
     response = await market.oversight.PreviewMyPay(request, metadata=caller("courier", "bo"))
 
-    assert response == oversight_pb.PreviewMyPayResponse(cannot_estimate=True)
+    assert response == pb.PreviewMyPayResponse(cannot_estimate=True)
 
 
 async def test_a_courier_cannot_preview_the_pay_of_others(market) -> None:
@@ -121,7 +119,7 @@ async def test_couriers_share_a_replay_for_an_hour_or_until_the_next_announcemen
 async def test_an_erasure_drops_the_shared_preview(market) -> None:
     await announce(market, flat_policy(900))
     assert await own_pay(market, "cy") == (1000, 900)
-    request = EraseMyDataRequest(request_id="erase", person_id="cy")
+    request = pb.EraseMyDataRequest(request_id="erase", person_id="cy")
     await market.transparency.EraseMyData(request, metadata=caller("courier", "cy"))
     assert await own_pay(market, "cy") is None
 
@@ -130,7 +128,7 @@ async def test_publishing_warns_of_a_zone_price_that_an_earlier_row_hides(coop) 
     sizes = {"outer": 0.4, "middle": 0.2, "inner": 0.1}
     rings = [square(-74 - size / 2, 40.75 - size / 2, size, name=name) for name, size in sizes.items()]
     async with coop() as here:
-        await here.olu.call(oversight_pb.SetZonesRequest(geojson=collection(*rings)))
+        await here.olu.call(pb.SetZonesRequest(geojson=collection(*rings)))
         for names, hidden in [([*sizes], ["middle", "inner"]), ([*sizes][::-1], [])]:
             current = (await here.olu.policy()).policy
             edited = copy_message(current)
@@ -138,7 +136,7 @@ async def test_publishing_warns_of_a_zone_price_that_an_earlier_row_hides(coop) 
             for name in names:
                 edited.fares[0].zone_prices.add(to_zone=name, amount=100)
 
-            preview = (await here.olu.call(oversight_pb.PreviewPolicyRequest(policy=edited))).preview
+            preview = (await here.olu.call(pb.PreviewPolicyRequest(policy=edited))).preview
             warnings = (await here.olu.set_policy(edited, based_on=current)).warnings
             assert warnings == preview.warnings
             assert [text.partition(" to ")[2].split()[0] for text in warnings] == hidden

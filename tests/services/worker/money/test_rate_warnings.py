@@ -8,7 +8,7 @@ from typer.testing import CliRunner
 
 from dispatcher import policy
 from dispatcher.core.time_zones import to_local_day
-from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pb
 from services.cli.operate.policy import policy_app
 from tests.support.floors import complete_new_rates
 from tests.support.hand_market import hand_market
@@ -33,9 +33,9 @@ async def test_the_start_and_the_desk_name_a_rate_and_the_desk_again_once_it_exp
 
         today = str(to_local_day(market.clock.now(), UTC))
         changes = complete_new_rates(item.sentence.replace("YYYY-MM-DD", today), 1600)
-        compared = await market.oversight.ComparePolicy(oversight_pb.ComparePolicyRequest(changes=changes))
+        compared = await market.oversight.ComparePolicy(pb.ComparePolicyRequest(changes=changes))
         await market.oversight.SetPolicy(
-            oversight_pb.SetPolicyRequest(request_id="rates", operator_id="olu", policy=compared.policy)
+            pb.SetPolicyRequest(request_id="rates", operator_id="olu", policy=compared.policy)
         )
         assert await market.attention() == []
 

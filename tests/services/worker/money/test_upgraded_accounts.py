@@ -6,7 +6,7 @@ from dispatcher.ledger.accounts import CLIENT_CASH, COURIER_CASH
 from dispatcher.ledger.journal import CLIENT, COURIER
 from dispatcher.log import files
 from dispatcher.log.store import LogStore
-from gig.v1.operations_service_pb2 import ReverseEntryRequest
+from gig.v1 import pb
 from tests.support.accounts import open_balances, totals
 from tests.support.logs import violations
 from tests.support.versions import V0_3_0
@@ -39,7 +39,7 @@ async def test_totals_stay_and_only_unsettled_amounts_are_open(coop, pool) -> No
         assert {person for person, amount in await here.open_amounts("2027-10") if amount} == {"part", "open"}
 
         await here.go_to("2027-12")
-        await here.olu.call(ReverseEntryRequest(person_id="bo", sequence=SETTLEMENT, reason="never paid"))
+        await here.olu.call(pb.ReverseEntryRequest(person_id="bo", sequence=SETTLEMENT, reason="never paid"))
         october = await here.olu.month("2027-10", "bo")
         assert [one.amounts.open for one in october.periods] == [7 * 577, 6 * 3500 + 800]
         assert violations(await here.market.log()) == []

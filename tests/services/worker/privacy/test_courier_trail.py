@@ -8,7 +8,7 @@ from itertools import count
 import pytest
 
 from dispatcher.log.store import LogStore
-from gig.v1 import events_pb2 as events_pb
+from gig.v1 import pb
 from load_tests.simulation.busy_market import BusyMarket
 from services.worker.privacy import export as personal_data
 from services.worker.privacy.courier_trail import CourierTrail
@@ -20,7 +20,7 @@ markets = count()
 
 
 @pytest.fixture(scope="module")
-def log(size: Size) -> list[events_pb.Event]:
+def log(size: Size) -> list[pb.Event]:
     return log_of(BusyMarket(couriers=COURIERS, jobs_an_hour=60, hours=0.5), size)
 
 

@@ -21,21 +21,7 @@ from dispatcher.log.projections import Rows
 from dispatcher.log.store import LogReader, open_pool
 from dispatcher.market import Market, queries
 from dispatcher.market.state.market import MarketState
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
-from gig.v1.operations_service_pb2 import (
-    AdmitCourierRequest,
-    Assignment,
-    PinSeriesRequest,
-    SetClientLimitsRequest,
-    SetClientTariffRequest,
-)
-from gig.v1.oversight_service_pb2 import OpenReviewRequest
-from gig.v1.series_pb2 import CreateSeriesRequest
+from gig.v1 import pb
 from services.local.postgres import EmbeddedPostgres
 from services.worker.market_host import MarketHost
 from services.worker.privacy import erasures, log_rewriting
@@ -74,7 +60,7 @@ class Lives:
         self.hosts: list[MarketHost] = []
         self.erasures: Erasures | None = None
 
-    async def begin(self, chosen: policy_pb.Policy | None = None) -> MarketHost:
+    async def begin(self, chosen: pb.Policy | None = None) -> MarketHost:
         if self.erasures is not None:
             await self.cut()
         host = market_host(self.pool, self.market_id, chosen)
@@ -142,7 +128,7 @@ async def place(host: MarketHost, client: str, job_id: str) -> None:
     wanted = spec()
     wanted.pickup.label = f"the door of {client}"
     command = Command(
-        PlaceJobRequest(client_id=client, spec=wanted), item_id=job_id, request_key=call_by(client, job_id)
+        pb.PlaceJobRequest(client_id=client, spec=wanted), item_id=job_id, request_key=call_by(client, job_id)
     )
     await host.runtime.submit(command, lambda _market: None)
 
@@ -152,12 +138,12 @@ async def leave_traces(host: MarketHost, person: str) -> None:
     job_id = f"job-{len(queries.jobs(host.market))}"
     await place(host, person, job_id)
     await host.runtime.submit(
-        Command(CancelJobRequest(job_id=job_id, client_id=person, reason="late")), lambda _market: None
+        Command(pb.CancelJobRequest(job_id=job_id, client_id=person, reason="late")), lambda _market: None
     )
-    online = courier_pb.GoOnline(profile=courier_pb.CourierProfile(vehicle_type=1), position=place_at(HERE).position)
-    await host.runtime.submit(Command(GoOnlineRequest(courier_id=person, online=online)), lambda _market: None)
+    online = pb.GoOnline(profile=pb.CourierProfile(vehicle_type=1), position=place_at(HERE).position)
+    await host.runtime.submit(Command(pb.GoOnlineRequest(courier_id=person, online=online)), lambda _market: None)
     await host.runtime.submit(
-        Command(GoOfflineRequest(courier_id=person, offline={"reason": "tired"})), lambda _market: None
+        Command(pb.GoOfflineRequest(courier_id=person, offline={"reason": "tired"})), lambda _market: None
     )
 
 
@@ -177,13 +163,13 @@ async def test_an_erased_person_is_in_neither_the_log_nor_memory(lives) -> None:
     await leave_traces(host, PERSON)
     await leave_traces(host, OTHER)
 
-    raised = {"operator_id": "olu", "reason": "a shop", "limits": policy_pb.ClientLimits(open_jobs=500)}
+    raised = {"operator_id": "olu", "reason": "a shop", "limits": pb.ClientLimits(open_jobs=500)}
     request = call_by("olu", "raise", method="OperationsService/SetClientLimits", role="operator")
     await host.runtime.submit(
-        Command(SetClientLimitsRequest(client_id=PERSON, **raised), request_key=request), lambda _market: None
+        Command(pb.SetClientLimitsRequest(client_id=PERSON, **raised), request_key=request), lambda _market: None
     )
-    flat = (policy_pb.Tariff(kind="JOB_KIND_RIDE", base=450),)
-    tariff = Command(SetClientTariffRequest(operator_id="olu", reason="a shop", client_id=PERSON, fares=flat))
+    flat = (pb.Tariff(kind="JOB_KIND_RIDE", base=450),)
+    tariff = Command(pb.SetClientTariffRequest(operator_id="olu", reason="a shop", client_id=PERSON, fares=flat))
     await host.runtime.submit(tariff, lambda _market: None)
 
     await host.runtime.wait_for_projections()
@@ -215,8 +201,8 @@ async def test_a_series_does_not_name_its_erased_courier(lives) -> None:
     order = spec(pickup_after=timestamp(host.market.time_us + 5 * DAY_US))
     pin = {"courier_id": PERSON, "mode": "ASSIGNMENT_MODE_OFFER"}
     for request in (
-        CreateSeriesRequest(client_id="ann", spec=order, recurrence={"rule": "FREQ=DAILY"}),
-        PinSeriesRequest(operator_id="olu", reason="their round", series_id="run", assignment=pin),
+        pb.CreateSeriesRequest(client_id="ann", spec=order, recurrence={"rule": "FREQ=DAILY"}),
+        pb.PinSeriesRequest(operator_id="olu", reason="their round", series_id="run", assignment=pin),
     ):
         await host.runtime.submit(Command(request, item_id="run"), lambda _market: None)
     await host.runtime.wait_for_projections()
@@ -274,15 +260,15 @@ async def test_nobody_acts_as_a_pseudonym_or_on_its_behalf(lives) -> None:
     await leave_traces(host, PERSON)
     name = (await lives.erase(PERSON)).pseudonym
     olu = {"operator_id": "olu", "reason": "by mistake"}
-    offer = Assignment(courier_id=name, mode=transparency_pb.ASSIGNMENT_MODE_OFFER)
+    offer = pb.Assignment(courier_id=name, mode=pb.ASSIGNMENT_MODE_OFFER)
     for command in (
-        Command(AdmitCourierRequest(courier_id=name, documents=(), **olu)),
+        Command(pb.AdmitCourierRequest(courier_id=name, documents=(), **olu)),
         intervention("adjust_pay", name, adjustment={"minor_units": 100}, **olu),
         intervention("send_notice", name, notice="Call us.", **olu),
         intervention("assign_job", "job", assignment=offer, **olu),
-        Command(OpenReviewRequest(operator_id="olu", subject_id=name, statement="late")),
-        Command(GoOnlineRequest(courier_id=name, online=courier_pb.GoOnline(position=place_at(HERE).position))),
-        Command(PlaceJobRequest(client_id=name, spec=spec()), item_id="new"),
+        Command(pb.OpenReviewRequest(operator_id="olu", subject_id=name, statement="late")),
+        Command(pb.GoOnlineRequest(courier_id=name, online=pb.GoOnline(position=place_at(HERE).position))),
+        Command(pb.PlaceJobRequest(client_id=name, spec=spec()), item_id="new"),
     ):
         with pytest.raises(WrongState, match="pseudonym of an erased person") as refused:
             await host.runtime.submit(command, lambda _market: None)
@@ -297,7 +283,7 @@ async def test_a_person_who_returns_can_use_former_request_ids_for_other_calls(l
     for number in (1, 2):
         host = lives.hosts[-1]
         again_placed = Command(
-            PlaceJobRequest(client_id=PERSON, spec=spec()),
+            pb.PlaceJobRequest(client_id=PERSON, spec=spec()),
             item_id=f"again-{number}",
             request_key=call_by(PERSON, "job-0", digest=1 + number),
         )
@@ -306,7 +292,7 @@ async def test_a_person_who_returns_can_use_former_request_ids_for_other_calls(l
             await lives.erase(PERSON)
 
         await host.runtime.submit(
-            Command(CancelJobRequest(job_id=f"again-{number}", client_id=PERSON)), lambda _market: None
+            Command(pb.CancelJobRequest(job_id=f"again-{number}", client_id=PERSON)), lambda _market: None
         )
         again = await lives.erase(PERSON)
         assert again.pseudonym != first.pseudonym
@@ -457,7 +443,7 @@ async def test_rows_that_the_database_refused_before_an_erasure_do_not_name_the_
     host = await lives.begin()
     add = Rows.add
 
-    def refused(rows: Rows, event: events_pb.Event, kind: str, *rest: object) -> None:
+    def refused(rows: Rows, event: pb.Event, kind: str, *rest: object) -> None:
         add(rows, event, kind, *rest)
         if kind in ("job_placed", "courier_online"):
             rows.history.append(("\0", event.sequence, 0, kind))
@@ -495,7 +481,7 @@ async def test_a_person_with_work_in_progress_cannot_be_erased(lives) -> None:
     await place(host, PERSON, "live")
     with pytest.raises(WrongState):
         await lives.erase(PERSON)
-    await host.runtime.submit(Command(CancelJobRequest(job_id="live", client_id=PERSON)), lambda _market: None)
+    await host.runtime.submit(Command(pb.CancelJobRequest(job_id="live", client_id=PERSON)), lambda _market: None)
     assert (await lives.erase(PERSON)).events > 0
 
 

@@ -20,8 +20,7 @@ from dispatcher import policy
 from dispatcher.core.errors import DispatchError, InvalidField, MarketUnavailable
 from dispatcher.core.roles import Role
 from dispatcher.core.times import SECOND, timestamp
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import tracking_pb2 as tracking_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.calls.methods import METHOD_TABLE
@@ -130,8 +129,8 @@ class Twin:
         await self._look("JobService/ListJobs", random.choice([Role.CLIENT, Role.VENDOR]))
         await self._look("JobService/PlaceJob", spec=None, quote_id=job_id)
         link = (await self.send("JobService/GetTrackingLink", Role.CLIENT, job_id=job_id)).link
-        tracking = Call(TRACK, Caller(Role.CLIENT, ""), tracking_pb.TrackingRequest(secret=link))
-        self._seen.append(str(tracking_pb.Tracking.FromString(await self.market.worker.respond(tracking))))
+        tracking = Call(TRACK, Caller(Role.CLIENT, ""), pb.TrackingRequest(secret=link))
+        self._seen.append(str(pb.Tracking.FromString(await self.market.worker.respond(tracking))))
         for name in random.choice([[], [], ["CancelJob"], ["ReportReady"], ["QuoteChange", "ChangeJob"]]):
             await self._look(f"JobService/{name}", job_id=job_id)
         await self._look(*random.choice([one for one in CALLS if one[0] not in (*LAST, ONLY_FIRST)]), job_id=job_id)
@@ -165,7 +164,7 @@ class Twin:
     def _in(self, seconds: int) -> Any:
         return timestamp(self.market.clock.now() + seconds * SECOND)
 
-    def _order(self, **fixed: Any) -> job_pb.JobSpec:
+    def _order(self, **fixed: Any) -> pb.JobSpec:
         random = self._calls
         hard = {"pickup_before": self._in(random.randint(20, 200)), "hard_pickup_window": True}
         times = random.choice([{}, hard, hard, {"pickup_after": self._in(random.choice([700, 3000]))}])

@@ -15,8 +15,7 @@ import pytest
 from dispatcher.core.times import timestamp_us
 from dispatcher.log.store import LogStore
 from dispatcher.measures.recording.handlers import RECORDING, record_milestone
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.worker.methods.transparency_service import TransparencyService
@@ -37,11 +36,11 @@ class Answers:
     """What a market gives to one courier."""
 
     courier_id: str
-    measures: transparency_pb.GetMyMeasuresResponse
+    measures: pb.GetMyMeasuresResponse
     archive: bytes
 
 
-async def answers_of(pool: asyncpg.Pool, log: list[events_pb.Event]) -> list[Answers]:
+async def answers_of(pool: asyncpg.Pool, log: list[pb.Event]) -> list[Answers]:
     """Serve the market of a log 10 s after its last event, and ask it for each courier."""
     store = LogStore(pool, f"export-{next(markets)}")
     await store.acquire()
@@ -57,7 +56,7 @@ async def answers_of(pool: asyncpg.Pool, log: list[events_pb.Event]) -> list[Ans
         service = TransparencyService(host.runtime, host.readings, host.audit, None, None)
         answers = []
         for courier_id in list(host.measures.records.couriers):
-            request = transparency_pb.GetMyMeasuresRequest(courier_id=courier_id)
+            request = pb.GetMyMeasuresRequest(courier_id=courier_id)
             measures = await service.get_my_measures(Call("", Caller("courier", courier_id), request))
             archive = b"".join([part async for part in export(host.runtime, host.readings, courier_id)])
             answers.append(Answers(courier_id, measures, archive))
@@ -77,7 +76,7 @@ async def everyone(pool: asyncpg.Pool, varied: Answers, size: Size) -> list[Answ
     return [varied, *await answers_of(pool, histories.busy_sunday_night(size)), *await answers_of(pool, handed_over())]
 
 
-def handed_over() -> list[events_pb.Event]:
+def handed_over() -> list[pb.Event]:
     """Return the log of a job that two couriers share."""
     harness = MarketHarness()
     harness.assign()

@@ -16,8 +16,7 @@ from dispatcher.log.verification import verify_log
 from dispatcher.market import queries
 from dispatcher.market.engine import apply as engine
 from dispatcher.market.state.rules import RULES
-from gig.v1 import job_pb2 as job_pb
-from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1 import pb
 from services.calls import errors
 from services.worker.market_host import MarketHost
 from tests.support.hosting import hosted, until_accepting
@@ -33,9 +32,9 @@ async def host(pool: asyncpg.Pool) -> AsyncIterator[MarketHost]:
         yield served
 
 
-async def place(host: MarketHost, job_id: str, client_id: str = "ann") -> job_pb.Job:
+async def place(host: MarketHost, job_id: str, client_id: str = "ann") -> pb.Job:
     command = Command(
-        PlaceJobRequest(client_id=client_id, spec=spec()), item_id=job_id, request_key=call_by(client_id, job_id)
+        pb.PlaceJobRequest(client_id=client_id, spec=spec()), item_id=job_id, request_key=call_by(client_id, job_id)
     )
     return await host.runtime.submit(command, lambda found: queries.job(found, job_id))
 
@@ -58,8 +57,8 @@ async def holds_only(host: MarketHost, jobs: set[str]) -> None:
 
 
 async def test_a_command_that_fails_changes_nothing(host, monkeypatch) -> None:
-    decide = RULES[PlaceJobRequest]
-    monkeypatch.setitem(RULES, PlaceJobRequest, breaking(decide))
+    decide = RULES[pb.PlaceJobRequest]
+    monkeypatch.setitem(RULES, pb.PlaceJobRequest, breaking(decide))
     await place(host, "one")
     with pytest.raises(ZeroDivisionError):
         await place(host, POISON)

@@ -15,8 +15,7 @@ from dispatcher.log.verification import verify_log
 from dispatcher.market import Market
 from dispatcher.measures import Measures
 from dispatcher.measures.recording.handlers import RECORDING
-from gig.v1 import events_pb2 as events_pb
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
+from gig.v1 import pb
 from services.worker.market_host import MarketHost
 from services.worker.privacy.erasures import Erasures
 from services.worker.recovery.snapshots import OVERDUE_INTERVALS, SnapshotSchedule, restore_latest
@@ -34,9 +33,7 @@ async def life(pool: asyncpg.Pool, deeds: int) -> MarketHost:
     host = market_host(pool, "killed-again-and-again", snapshot_every=EVERY)
     await host.start()
     for number in range(deeds):
-        note = Command(
-            events_pb.DataAccessed(reader_id="olu", role="operator", method="test", subject_ids=(f"ann-{number}",))
-        )
+        note = Command(pb.DataAccessed(reader_id="olu", role="operator", method="test", subject_ids=(f"ann-{number}",)))
         await host.runtime.submit(note, lambda _market: None)
     await host.runtime.wait_for_projections()
     await host.abandon()
@@ -59,9 +56,7 @@ async def test_a_damaged_snapshot_costs_nothing_but_time(pool: asyncpg.Pool, cha
     name = f"damaged-{which}-{list(DAMAGES.values()).index(change)}"
     for _ in range(2):
         async with hosted(pool, name) as host:
-            note = Command(
-                events_pb.DataAccessed(reader_id="olu", role="operator", method="test", subject_ids=(PERSON,))
-            )
+            note = Command(pb.DataAccessed(reader_id="olu", role="operator", method="test", subject_ids=(PERSON,)))
             await host.runtime.submit(note, lambda _market: None)
     before = host.market.snapshot().SerializeToString(deterministic=True)
     last = "AND sequence = (SELECT max(sequence) FROM snapshot WHERE market_id = $1)" if which == "latest" else ""
@@ -81,10 +76,10 @@ async def with_a_client(pool: asyncpg.Pool, name: str, lives: int = 1) -> None:
     for life in range(lives):
         async with hosted(pool, name) as host:
             await host.runtime.submit(
-                Command(PlaceJobRequest(client_id=PERSON, spec=spec()), item_id=f"job-{life}"), Market.snapshot
+                Command(pb.PlaceJobRequest(client_id=PERSON, spec=spec()), item_id=f"job-{life}"), Market.snapshot
             )
             await host.runtime.submit(
-                Command(CancelJobRequest(job_id=f"job-{life}", client_id=PERSON)), Market.snapshot
+                Command(pb.CancelJobRequest(job_id=f"job-{life}", client_id=PERSON)), Market.snapshot
             )
 
 

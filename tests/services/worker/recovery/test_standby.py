@@ -19,9 +19,7 @@ from dispatcher.log.sql import query
 from dispatcher.log.store import LogStore, LogUpdate, open_pool
 from dispatcher.market import Market, queries
 from dispatcher.measures import Measures
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
+from gig.v1 import pb
 from services.runtime.failures import Failures
 from services.runtime.tasks import end_tasks
 from services.worker.market_host import MarketHost
@@ -45,7 +43,7 @@ async def pool(postgres) -> AsyncIterator[asyncpg.Pool]:
 
 async def place(host: MarketHost, job_id: str, client_id: str = "ann") -> None:
     request = commands.RequestKey("client", client_id, "PlaceJob", (job_id,), 1)
-    command = Command(PlaceJobRequest(client_id=client_id, spec=spec()), item_id=job_id, request_key=request)
+    command = Command(pb.PlaceJobRequest(client_id=client_id, spec=spec()), item_id=job_id, request_key=request)
     await host.runtime.submit(command, lambda _market: None)
 
 
@@ -126,7 +124,7 @@ async def test_a_follower_forgets_a_person_who_is_erased(pool, postgres, noticed
     await leader.start()
     await place(leader, "job", PERSON)
     await leader.runtime.submit(
-        Command(CancelJobRequest(job_id="job", client_id=PERSON, reason="late")), lambda _market: None
+        Command(pb.CancelJobRequest(job_id="job", client_id=PERSON, reason="late")), lambda _market: None
     )
 
     await follower.follow()
@@ -166,7 +164,7 @@ async def test_a_damaged_log_is_reported_once_and_followed_once_it_is_sound(pool
 
     store = LogStore(pool, market_id)
     await store.acquire()
-    damaged = events_pb.Event(sequence=store.last_sequence + 1, job_queued=events_pb.JobQueued(job_id="no"))
+    damaged = pb.Event(sequence=store.last_sequence + 1, job_queued=pb.JobQueued(job_id="no"))
     damaged.time.GetCurrentTime()
 
     with calls_of(follower._standby._drop) as dropped:
@@ -176,7 +174,7 @@ async def test_a_damaged_log_is_reported_once_and_followed_once_it_is_sound(pool
             dropped.clear()
     assert caplog.text.count("failed and will be reloaded") == 1
 
-    sound = events_pb.Event(sequence=damaged.sequence, time=damaged.time, data_accessed={"reader_id": "olu"})
+    sound = pb.Event(sequence=damaged.sequence, time=damaged.time, data_accessed={"reader_id": "olu"})
     await pool.execute(query("rewrite_event"), market_id, [sound.sequence], [sound.SerializeToString()])
     await until_copied(follower, await store.length())
     await follower.start()
@@ -235,7 +233,7 @@ async def test_old_positions_that_are_rounded_meanwhile_do_not_shift_later_ones(
     assert follower._standby is not None
     copy = follower._standby.copy
 
-    privacy = policy_pb.PrivacyPolicy(coarsen_after=Duration(seconds=600), coarse_decimals=2)
+    privacy = pb.PrivacyPolicy(coarsen_after=Duration(seconds=600), coarse_decimals=2)
     numbers = queries.numbers_by_id(Market.replay(log))
     assert (await apply_retention(pool, market_id, privacy, timestamp_us(log[-1].time), numbers))["coarse"]
 

@@ -19,8 +19,7 @@ from dispatcher.log.files import open_log, write_event
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogStore
 from dispatcher.log.tree.stored import fetch_last_sealed
-from gig.v1.courier_service_pb2 import GoOnlineRequest
-from gig.v1.events_pb2 import Event
+from gig.v1 import pb
 from services.cli.main import app
 from services.runtime.warm_process import WarmProcess
 from services.worker.recovery import summaries
@@ -40,12 +39,12 @@ async def measure(*arguments: str) -> Any:
 
 
 @pytest.fixture(scope="module")
-def log(size: Size) -> list[Event]:
+def log(size: Size) -> list[pb.Event]:
     return busy_log(size)
 
 
 @pytest.fixture(scope="module")
-async def from_file(log: list[Event], tmp_path_factory: pytest.TempPathFactory) -> Any:
+async def from_file(log: list[pb.Event], tmp_path_factory: pytest.TempPathFactory) -> Any:
     path: Path = tmp_path_factory.mktemp("summaries") / "events.log"
     with open_log(path, "wb") as file:
         for event in log:
@@ -116,7 +115,7 @@ async def test_a_server_extends_both_summaries_although_nobody_asks(pool, postgr
 
     try:
         assert not task.is_due()
-        online = Command(GoOnlineRequest(courier_id="bo", online=go_online((48.85, 2.35))))
+        online = Command(pb.GoOnlineRequest(courier_id="bo", online=go_online((48.85, 2.35))))
         await host.runtime.submit(online, lambda _market: None)
         assert task.is_due()
         await task.work()

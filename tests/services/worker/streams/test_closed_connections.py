@@ -7,7 +7,7 @@ import weakref
 import asyncpg
 
 from dispatcher.core.roles import Role
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.cluster.bus.edge_side import OutgoingConnection
@@ -19,7 +19,7 @@ from tests.support.hosting import hosted
 async def test_a_worker_keeps_nothing_of_a_closed_connection(pool: asyncpg.Pool) -> None:
     async with hosted(pool) as host:
         app = App()
-        hello = Call("CourierService/Connect", Caller(Role.COURIER, "bo"), courier_pb.Hello(courier_id="bo"))
+        hello = Call("CourierService/Connect", Caller(Role.COURIER, "bo"), pb.Hello(courier_id="bo"))
         connection = Connection(host.runtime, host.sessions, hello, app)
         await connection.welcome()
         connection.close()

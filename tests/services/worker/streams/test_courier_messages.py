@@ -6,11 +6,7 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core.commands import Command
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.operations_service_pb2 import AdmitCourierRequest, SuspendAdmissionRequest
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
+from gig.v1 import pb
 from services.worker.host.applied_event import capture_event
 from services.worker.streams.messages import build_messages
 from tests.support.kit import MarketHarness
@@ -31,24 +27,26 @@ def harness() -> MarketHarness:
     chosen = policy.load("plain")
     chosen.reviews.second_opinion_basis_points = 0
     harness = MarketHarness(chosen)
-    document = courier_pb.CourierDocument(kind="driving_licence", reference="D-1")
-    harness.do(Command(AdmitCourierRequest(courier_id="bo", documents=(document,), **OLU)))
+    document = pb.CourierDocument(kind="driving_licence", reference="D-1")
+    harness.do(Command(pb.AdmitCourierRequest(courier_id="bo", documents=(document,), **OLU)))
     harness.online()
     return harness
 
 
 def test_a_suspended_courier_gets_one_notice_with_the_reason(harness: MarketHarness) -> None:
-    (notice,) = notices_of(harness, Command(SuspendAdmissionRequest(courier_id="bo", **OLU)))
+    (notice,) = notices_of(harness, Command(pb.SuspendAdmissionRequest(courier_id="bo", **OLU)))
     assert "under review" in notice
     assert OLU["reason"] in notice
 
 
 def test_a_restricted_courier_gets_a_notice_too_although_the_standing_stays(harness: MarketHarness) -> None:
-    review_id = harness.do(Command(SuspendAdmissionRequest(courier_id="bo", **OLU)))[-1].review_opened.review.review_id
+    review_id = harness.do(Command(pb.SuspendAdmissionRequest(courier_id="bo", **OLU)))[
+        -1
+    ].review_opened.review.review_id
     decided = {"reviewer_id": "ria", "review_id": review_id}
-    harness.do(Command(ClaimReviewRequest(**decided)))
-    level = policy_pb.STANDING_LEVEL_RESTRICTED
-    outcome = transparency_pb.REVIEW_OUTCOME_UPHELD
-    harness.do(Command(DecideReviewRequest(outcome=outcome, reason="the licence is false", level=level, **decided)))
-    (notice,) = notices_of(harness, Command(SuspendAdmissionRequest(courier_id="bo", **OLU)))
+    harness.do(Command(pb.ClaimReviewRequest(**decided)))
+    level = pb.STANDING_LEVEL_RESTRICTED
+    outcome = pb.REVIEW_OUTCOME_UPHELD
+    harness.do(Command(pb.DecideReviewRequest(outcome=outcome, reason="the licence is false", level=level, **decided)))
+    (notice,) = notices_of(harness, Command(pb.SuspendAdmissionRequest(courier_id="bo", **OLU)))
     assert "asked a reviewer to decide whether you can keep working" in notice

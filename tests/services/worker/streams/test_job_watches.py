@@ -6,9 +6,7 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core.times import SECOND, timestamp_us
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import pb
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.signing import caller
 from tests.support.stream import CourierClient, place_request
@@ -25,7 +23,7 @@ async def market(pool, postgres, tmp_path):
         yield served
 
 
-async def accepted(market: HandMarket, courier: CourierClient, vendor_id: str = "") -> job_pb.Job:
+async def accepted(market: HandMarket, courier: CourierClient, vendor_id: str = "") -> pb.Job:
     """Place a job, and let the courier accept it."""
     await courier.online(HOME)
     job = (await market.jobs.PlaceJob(place_request("ann", PICKUP, vendor_id=vendor_id))).job
@@ -37,14 +35,14 @@ async def accepted(market: HandMarket, courier: CourierClient, vendor_id: str = 
 async def drive(market: HandMarket, courier: CourierClient, latitude: float, seconds: float) -> None:
     """Send a position after some time, and update the watches."""
     market.clock.wait(seconds)
-    await courier.done(locations=courier_pb.LocationBatch(latitudes=[latitude], longitudes=[HOME[1]]))
+    await courier.done(locations=pb.LocationBatch(latitudes=[latitude], longitudes=[HOME[1]]))
     await market.host.watches.update_couriers()
 
 
 async def test_a_watch_follows_the_courier_until_the_job_ends(market) -> None:
     bo = CourierClient(market.couriers, "bo")
     job = await accepted(market, bo)
-    watch = market.jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=job.job_id), timeout=30)
+    watch = market.jobs.WatchJob(pb.WatchJobRequest(job_id=job.job_id), timeout=30)
     assert (await watch.read()).job.courier.HasField("expected_pickup_time")
     await drive(market, bo, 40.74, 200)
     assert (await watch.read()).job.courier.position.latitude == pytest.approx(40.74)
@@ -54,14 +52,14 @@ async def test_a_watch_follows_the_courier_until_the_job_ends(market) -> None:
         await bo.report(job.job_id, step)
         seen = (await watch.read()).job
         assert seen.HasField("courier") == (step != "COMPLETED")
-    ended = (await market.jobs.GetJob(job_service_pb.GetJobRequest(job_id=job.job_id))).job
+    ended = (await market.jobs.GetJob(pb.GetJobRequest(job_id=job.job_id))).job
     assert not ended.HasField("courier")
 
 
 async def test_a_fix_that_comes_too_soon_is_replaced_by_the_next(market) -> None:
     bo = CourierClient(market.couriers, "bo")
     job = await accepted(market, bo)
-    watch = market.jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=job.job_id), timeout=30)
+    watch = market.jobs.WatchJob(pb.WatchJobRequest(job_id=job.job_id), timeout=30)
     await watch.read()
     await drive(market, bo, 40.74, 200)
     before = (await watch.read()).job.courier
@@ -76,7 +74,7 @@ async def test_lists_show_arrival_times_without_positions(market) -> None:
     bo = CourierClient(market.couriers, "bo")
     await accepted(market, bo)
     await drive(market, bo, 40.74, 200)
-    (listed,) = (await market.jobs.ListJobs(job_service_pb.ListJobsRequest(client_id="ann"))).jobs
+    (listed,) = (await market.jobs.ListJobs(pb.ListJobsRequest(client_id="ann"))).jobs
     assert listed.courier.HasField("expected_pickup_time")
     assert not listed.courier.HasField("position")
 
@@ -85,16 +83,16 @@ async def test_a_vendor_gets_the_progress_of_a_job_but_no_message_when_the_couri
     bo = CourierClient(market.couriers, "bo")
     shop = caller("vendor", "shop")
     job = await accepted(market, bo, vendor_id="shop")
-    watch = market.jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=job.job_id), metadata=shop, timeout=30)
-    assert (await watch.read()).job.state == job_pb.JOB_STATE_ASSIGNED
+    watch = market.jobs.WatchJob(pb.WatchJobRequest(job_id=job.job_id), metadata=shop, timeout=30)
+    assert (await watch.read()).job.state == pb.JOB_STATE_ASSIGNED
     await drive(market, bo, 40.74, 200)
     await bo.report(job.job_id, "ARRIVED")
-    assert (await watch.read()).job.state == job_pb.JOB_STATE_AT_PICKUP
+    assert (await watch.read()).job.state == pb.JOB_STATE_AT_PICKUP
 
 
 async def test_clients_cannot_compute_from_the_answers_how_far_from_home_the_pickup_is(market) -> None:
     job = await accepted(market, CourierClient(market.couriers, "bo"))
-    get = job_service_pb.GetJobRequest(job_id=job.job_id)
+    get = pb.GetJobRequest(job_id=job.job_id)
     seen = (await market.jobs.GetJob(get, metadata=caller("client", "ann"))).job
     assert seen.pickup_distance_metres == 0
     assert seen.announced_pickup_time.ToMicroseconds() % (60 * SECOND) == 0
@@ -120,12 +118,12 @@ async def test_in_a_large_market_a_fix_moves_the_car_and_etas_follow_later(marke
     bo = CourierClient(market.couriers, "bo")
     job = await accepted(market, bo)
     ann = caller("client", "ann")
-    watch = market.jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=job.job_id), metadata=ann, timeout=30)
+    watch = market.jobs.WatchJob(pb.WatchJobRequest(job_id=job.job_id), metadata=ann, timeout=30)
     await watch.read()
 
-    async def drive_and_compare(latitude: float, seconds: float) -> tuple[job_pb.Job, job_pb.Job]:
+    async def drive_and_compare(latitude: float, seconds: float) -> tuple[pb.Job, pb.Job]:
         await drive(market, bo, latitude, seconds)
-        fetched = await market.jobs.GetJob(job_service_pb.GetJobRequest(job_id=job.job_id), metadata=ann)
+        fetched = await market.jobs.GetJob(pb.GetJobRequest(job_id=job.job_id), metadata=ann)
         return (await watch.read()).job, fetched.job
 
     first, fetched = await drive_and_compare(40.74, 200)

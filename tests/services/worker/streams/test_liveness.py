@@ -11,16 +11,14 @@ import pytest
 
 from dispatcher import policy
 from gig.client import AsyncCourierClient
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import pb
 from tests.support.clients import HERE, LIMIT_S
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.signing import WALLET
 from tests.support.stream import CourierClient, go_online, place_request
 
-WATCH = courier_pb.WatchOffersRequest(courier_id="bo")
-ONLINE = courier_pb.GoOnlineRequest(request_id="on", courier_id="bo", online=go_online(HERE))
+WATCH = pb.WatchOffersRequest(courier_id="bo")
+ONLINE = pb.GoOnlineRequest(request_id="on", courier_id="bo", online=go_online(HERE))
 
 
 @pytest.fixture
@@ -75,7 +73,7 @@ async def test_any_message_or_request_keeps_the_stream_open(market, by: str) -> 
         elif by == "invalid message":
             await bo.refused(answer={})
         else:
-            await market.couriers.GetPushKey(courier_pb.GetPushKeyRequest(courier_id="bo"))
+            await market.couriers.GetPushKey(pb.GetPushKeyRequest(courier_id="bo"))
         await market.pass_(35)
         assert is_reachable(market)
         assert market.host.sessions.is_connected("bo")
@@ -108,14 +106,14 @@ async def test_the_python_client_stays_in_contact_with_nothing_to_send(market, m
 async def test_a_quiet_watch_repeats_the_job_and_still_delivers_changes(market, monkeypatch) -> None:
     monkeypatch.setattr("services.edge.serve.HEARTBEAT_S", 0.01)
     job_id = (await market.jobs.PlaceJob(place_request("ann", HERE))).job.job_id
-    watch = market.jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=job_id), timeout=LIMIT_S)
+    watch = market.jobs.WatchJob(pb.WatchJobRequest(job_id=job_id), timeout=LIMIT_S)
     first = await watch.read()
     assert [await watch.read(), await watch.read()] == [first, first]
 
-    await market.jobs.CancelJob(job_service_pb.CancelJobRequest(request_id="c", client_id="ann", job_id=job_id))
+    await market.jobs.CancelJob(pb.CancelJobRequest(request_id="c", client_id="ann", job_id=job_id))
     while (response := await watch.read()) == first:
         pass
-    assert response.job.state == job_pb.JOB_STATE_CANCELLED
+    assert response.job.state == pb.JOB_STATE_CANCELLED
 
 
 async def test_the_python_client_hides_heartbeats(market, monkeypatch) -> None:

@@ -10,9 +10,7 @@ from dispatcher import policy
 from dispatcher.core.roles import Role
 from dispatcher.core.times import SECOND
 from gig.client import AsyncCourierClient, Batching
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1.operations_service_pb2 import InterveneRequest
-from gig.v1.oversight_service_pb2 import SetZonesRequest
+from gig.v1 import pb
 from services.ingest import backpressure
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import HERE, MarketHarness, north
@@ -20,7 +18,7 @@ from tests.support.signing import WALLET
 from tests.support.stream import CourierClient, place_request
 from tests.support.zones import collection, square
 
-FIX = courier_pb.LocationBatch(latitudes=[HERE[0]], longitudes=[HERE[1]])
+FIX = pb.LocationBatch(latitudes=[HERE[0]], longitudes=[HERE[1]])
 LARGEST = backpressure.PACES[0]
 
 
@@ -33,14 +31,14 @@ async def market(pool, postgres, tmp_path, monkeypatch):
 
 
 async def ask_interval_s(market: HandMarket) -> int:
-    request = courier_pb.ReportLocationsRequest(courier_id="bo", locations=FIX)
+    request = pb.ReportLocationsRequest(courier_id="bo", locations=FIX)
     return (await market.couriers.ReportLocations(request)).upload_interval.seconds
 
 
 async def assign_a_ride(market: HandMarket) -> str:
     job = (await market.jobs.PlaceJob(place_request("ann", HERE))).job
     assignment = {"courier_id": "bo", "mode": "ASSIGNMENT_MODE_AGREED", "evidence": "Bo agreed by phone."}
-    request = InterveneRequest(
+    request = pb.InterveneRequest(
         request_id="assign",
         operator_id="olu",
         reason="nearest",
@@ -69,7 +67,7 @@ async def test_the_interval_follows_the_ride_on_the_stream_and_in_unary_calls(ma
     assert (await bo.until(lambda response: response.HasField("ack")))[-1].ack.upload_interval.seconds == 10
     assert await ask_interval_s(market) == 10
 
-    picked_up = courier_pb.Progress(job_id=job_id, step=courier_pb.PROGRESS_STEP_PICKED_UP)
+    picked_up = pb.Progress(job_id=job_id, step=pb.PROGRESS_STEP_PICKED_UP)
     assert (await bo.done(progress=picked_up))[-1].ack.upload_interval.seconds == 30
     assert await ask_interval_s(market) == 30
 
@@ -91,7 +89,7 @@ async def test_batches_that_skip_their_ack_get_none_while_the_interval_is_unchan
 async def test_a_courier_near_a_queue_zone_is_not_paced(market, north_m: int, east_m: int, seconds: int) -> None:
     latitude, longitude = north(north_m, east_m)
     zones = collection(square(longitude, latitude, 0.001, name="rank", rule="queue"))
-    await market.oversight.SetZones(SetZonesRequest(request_id="zones", operator_id="olu", geojson=zones))
+    await market.oversight.SetZones(pb.SetZonesRequest(request_id="zones", operator_id="olu", geojson=zones))
     await CourierClient(market.couriers, "bo").online(HERE)
     assert await ask_interval_s(market) == seconds
 

@@ -15,9 +15,7 @@ from dispatcher.core.errors import MarketUnavailable
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log.store import open_pool
 from dispatcher.market import Market
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest, GoOnlineRequest
+from gig.v1 import pb
 from services.worker.host.applied_event import AppliedEvent
 from services.worker.market_host import MarketHost
 from services.worker.streams import messages
@@ -46,10 +44,10 @@ async def pool(postgres) -> AsyncIterator[asyncpg.Pool]:
 
 async def work_a_shift(host: MarketHost) -> None:
     """Go online and offline, which ends with a numbered notice."""
-    online = courier_pb.GoOnline(profile=courier_pb.CourierProfile(vehicle_type=1), position=place_at(HERE).position)
-    await host.runtime.submit(Command(GoOnlineRequest(courier_id="bo", online=online)), lambda _market: None)
+    online = pb.GoOnline(profile=pb.CourierProfile(vehicle_type=1), position=place_at(HERE).position)
+    await host.runtime.submit(Command(pb.GoOnlineRequest(courier_id="bo", online=online)), lambda _market: None)
     await host.runtime.submit(
-        Command(GoOfflineRequest(courier_id="bo", offline={"reason": "tired"})), lambda _market: None
+        Command(pb.GoOfflineRequest(courier_id="bo", offline={"reason": "tired"})), lambda _market: None
     )
 
 
@@ -57,7 +55,7 @@ def connect(host: MarketHost, token: str = "") -> tuple[Any, Outbox]:
     outbox = Outbox()
     stream: Any = AppStream(outbox, "bo", Market.new)  # type: ignore[arg-type]
     session = host.sessions.open("bo", token, stream)
-    stream.open(courier_pb.Welcome())
+    stream.open(pb.Welcome())
     return session, outbox
 
 
@@ -116,8 +114,8 @@ async def test_an_open_stream_gets_messages_that_a_failure_kept_back(pool) -> No
 
 
 def offline(sequence: int, courier_id: str, time_us: int) -> AppliedEvent:
-    body = events_pb.CourierOffline(courier_id=courier_id)
-    event = events_pb.Event(sequence=sequence, time=timestamp(time_us), courier_offline=body)
+    body = pb.CourierOffline(courier_id=courier_id)
+    event = pb.Event(sequence=sequence, time=timestamp(time_us), courier_offline=body)
     return AppliedEvent(event=event, kind="courier_offline", jobs=(), courier=None)
 
 
@@ -141,7 +139,7 @@ def test_the_messages_of_a_courier_who_stays_away_expire(hours_away: int, is_kep
 
     def open_session(courier_id: str) -> CourierSession:
         session = sessions.open(courier_id, "", AppStream(Outbox(), courier_id, Market.new))
-        session.send(courier_pb.ConnectResponse(number=8))
+        session.send(pb.ConnectResponse(number=8))
         return session
 
     connected = open_session("cy")

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from dispatcher.core.errors import DispatchError, TakenOver
 from dispatcher.market import Market
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.worker.streams.sessions import (
     FIRST_BACKOFF_S,
     FREE_TAKEOVERS_BY_OTHER,
@@ -26,7 +26,7 @@ class Outbox:
     def __init__(self) -> None:
         self.ended = False
 
-    def send(self, message: courier_pb.ConnectResponse) -> None:
+    def send(self, message: pb.ConnectResponse) -> None:
         """Receive nothing."""
 
     def end(self, reason: DispatchError | None = None) -> None:

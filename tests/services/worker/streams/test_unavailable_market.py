@@ -9,9 +9,7 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.market.engine import apply as engine
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import pb
 from tests.support.broken import breaking
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.hosting import until_accepting
@@ -28,24 +26,24 @@ async def market(pool, postgres, tmp_path) -> AsyncIterator[HandMarket]:
         yield served
 
 
-async def accepted(market: HandMarket) -> tuple[CourierClient, courier_pb.Progress]:
+async def accepted(market: HandMarket) -> tuple[CourierClient, pb.Progress]:
     """Return a courier who has accepted a job, and the report of its pickup."""
     bo = CourierClient(market.couriers, "bo")
     await bo.online(HERE)
     job_id = (await market.jobs.PlaceJob(place_request("ann", HERE))).job.job_id
     await market.round()
     await bo.accept((await bo.offer()).offer_id)
-    return bo, courier_pb.Progress(job_id=job_id, step=courier_pb.PROGRESS_STEP_PICKED_UP)
+    return bo, pb.Progress(job_id=job_id, step=pb.PROGRESS_STEP_PICKED_UP)
 
 
-async def send_again(market: HandMarket, bo: CourierClient, pickup: courier_pb.Progress) -> None:
+async def send_again(market: HandMarket, bo: CourierClient, pickup: pb.Progress) -> None:
     """Connect again, and send the last message again, as an app does that has no answer to it."""
     welcome = await bo.hello()
     assert welcome.handled_number == bo.number - 1
     bo.number -= 1
     await bo.done(progress=pickup)
-    job = (await market.jobs.GetJob(job_service_pb.GetJobRequest(job_id=pickup.job_id))).job
-    assert job.state == job_pb.JOB_STATE_PICKED_UP
+    job = (await market.jobs.GetJob(pb.GetJobRequest(job_id=pickup.job_id))).job
+    assert job.state == pb.JOB_STATE_PICKED_UP
 
 
 async def test_a_message_that_arrives_during_a_load_takes_effect_on_the_next_stream(market) -> None:
@@ -80,8 +78,8 @@ async def test_a_server_that_stops_refuses_new_streams_because_it_would_wait_for
 
     opening = {
         "Connect": bo.hello,
-        "WatchOffers": lambda: market.couriers.WatchOffers(courier_pb.WatchOffersRequest(courier_id="bo")).read(),
-        "WatchJob": lambda: market.jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=pickup.job_id)).read(),
+        "WatchOffers": lambda: market.couriers.WatchOffers(pb.WatchOffersRequest(courier_id="bo")).read(),
+        "WatchJob": lambda: market.jobs.WatchJob(pb.WatchJobRequest(job_id=pickup.job_id)).read(),
     }
     with pytest.raises(grpc.aio.AioRpcError, match="the server is stopping") as refused:
         await opening[method]()

@@ -16,17 +16,7 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.market import queries
 from gig.client import AsyncOperatorClient, InvalidRequest
-from gig.v1 import webhook_service_pb2 as webhook_pb
-from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOnlineRequest
-from gig.v1.job_pb2 import Job
-from gig.v1.job_service_pb2 import (
-    CancelJobRequest,
-    GetJobRequest,
-    GetTrackingLinkRequest,
-    PlaceJobRequest,
-    QuoteJobRequest,
-)
-from gig.v1.transparency_service_pb2 import EraseMyDataRequest
+from gig.v1 import pb
 from gig.v1.webhook_service_pb2_grpc import WebhookServiceStub
 from services.cli.main import app
 from services.worker.host import devices
@@ -57,18 +47,18 @@ class Served:
             return await client.call(request)
 
     async def set(self, receiver: Receiver, **fields: Any) -> None:
-        receiver.secret = (await self.call(webhook_pb.SetWebhookRequest(url=receiver.url, **fields))).secret
+        receiver.secret = (await self.call(pb.SetWebhookRequest(url=receiver.url, **fields))).secret
 
     async def place(self, client_id: str = "shop") -> str:
-        return (await self.call(PlaceJobRequest(client_id=client_id, spec=spec(reference="A-17")))).job.job_id
+        return (await self.call(pb.PlaceJobRequest(client_id=client_id, spec=spec(reference="A-17")))).job.job_id
 
     async def do(self, request: Any) -> None:
         await self.host.runtime.submit(Command(request), lambda _market: None)
 
-    async def paused(self) -> webhook_pb.Webhook:
+    async def paused(self) -> pb.Webhook:
         """Wait until the task of the only webhook has ended, and return the webhook."""
         await asyncio.gather(*self.host.webhooks._deliveries.values())
-        return (await self.call(webhook_pb.ListWebhooksRequest())).webhooks[0]
+        return (await self.call(pb.ListWebhooksRequest())).webhooks[0]
 
 
 @pytest.fixture
@@ -90,28 +80,28 @@ async def test_a_shop_gets_its_own_jobs_as_it_sees_them_and_nothing_about_offers
     async with receiving() as receiver, serving() as served:
         earlier = await served.place()
         await served.set(receiver, **SHOP)
-        await served.call(CancelJobRequest(job_id=earlier, **SHOP))
-        await served.call(QuoteJobRequest(spec=spec(), **SHOP))
+        await served.call(pb.CancelJobRequest(job_id=earlier, **SHOP))
+        await served.call(pb.QuoteJobRequest(spec=spec(), **SHOP))
 
         first = await served.place()
         await receiver.until(1)
-        await served.do(GoOnlineRequest(courier_id="bo", online=go_online(HERE)))
+        await served.do(pb.GoOnlineRequest(courier_id="bo", online=go_online(HERE)))
         await served.market.round()
         answer = {"offer_id": queries.job(served.host.market, first).offer_id, "answer": "ANSWER_DECLINE"}
         second = await served.place()
         await receiver.until(2)
 
-        await served.do(AnswerOfferRequest(courier_id="bo", answer=answer))
+        await served.do(pb.AnswerOfferRequest(courier_id="bo", answer=answer))
         await served.place("another-shop")
-        await served.call(CancelJobRequest(job_id=second, **SHOP))
+        await served.call(pb.CancelJobRequest(job_id=second, **SHOP))
         await receiver.until(3)
 
-        job = (await served.call(GetJobRequest(job_id=second), "shop")).job
-        secret = (await served.call(GetTrackingLinkRequest(job_id=second), "shop")).link
+        job = (await served.call(pb.GetJobRequest(job_id=second), "shop")).job
+        secret = (await served.call(pb.GetTrackingLinkRequest(job_id=second), "shop")).link
 
     assert jobs_in(receiver) == [first, second, second]
     data = receiver.accepted[-1]["data"]
-    assert (ParseDict(data["job"], Job()), job.reference) == (job, "A-17")
+    assert (ParseDict(data["job"], pb.Job()), job.reference) == (job, "A-17")
     assert data["tracking_link"] == f"https://gig.example.com/track?market={served.host.market_id}#{secret}"
 
 
@@ -177,7 +167,7 @@ async def test_a_refused_job_holds_up_no_other_and_its_final_state_arrives_later
             await served.set(receiver, **SHOP)
             refused = await served.place()
             await receiver.until_attempts(1)
-            await served.call(CancelJobRequest(job_id=refused, **SHOP))
+            await served.call(pb.CancelJobRequest(job_id=refused, **SHOP))
             other = await served.place()
             await receiver.until(1)
         async with serving(served.host.market_id):
@@ -210,11 +200,11 @@ async def test_the_sign_out_of_its_author_pauses_a_webhook_and_replaces_its_secr
             await running.aclose()
             served = await running.enter_async_context(serving(served.host.market_id))
         async with AsyncOperatorClient(served.target, "ada", WALLET.token("operator", "ada")) as ada:
-            await ada.call(webhook_pb.ListWebhooksRequest())
+            await ada.call(pb.ListWebhooksRequest())
             await asyncio.gather(*served.host.webhooks._updates)
-            job = (await ada.call(PlaceJobRequest(spec=spec(), **SHOP))).job
-            assert (await ada.call(webhook_pb.ListWebhooksRequest())).webhooks[0].paused
-            receiver.secret = (await ada.call(webhook_pb.SetWebhookRequest(url=receiver.url, **owner))).secret
+            job = (await ada.call(pb.PlaceJobRequest(spec=spec(), **SHOP))).job
+            assert (await ada.call(pb.ListWebhooksRequest())).webhooks[0].paused
+            receiver.secret = (await ada.call(pb.SetWebhookRequest(url=receiver.url, **owner))).secret
         await receiver.until(1)
     assert (thief.attempts, jobs_in(receiver)) == ([], [job.job_id])
     assert receiver.secret != thief.secret
@@ -231,11 +221,11 @@ async def test_a_slow_endpoint_delays_no_other(serving) -> None:
 
 async def test_only_the_log_says_that_a_host_is_in_a_private_network(serving, caplog) -> None:
     async with receiving() as receiver, serving() as served:
-        await served.call(webhook_pb.SetWebhookRequest(url="http://127.0.0.1:9/", **SHOP))
-        down = await served.call(webhook_pb.TestWebhookRequest(**SHOP))
+        await served.call(pb.SetWebhookRequest(url="http://127.0.0.1:9/", **SHOP))
+        down = await served.call(pb.TestWebhookRequest(**SHOP))
         served.host.webhooks.options = WebhookOptions(retries=served.host.webhooks.options.retries)
-        await served.call(webhook_pb.SetWebhookRequest(url=receiver.url.replace("127.0.0.1", "localhost"), **SHOP))
-        assert await served.call(webhook_pb.TestWebhookRequest(**SHOP)) == down
+        await served.call(pb.SetWebhookRequest(url=receiver.url.replace("127.0.0.1", "localhost"), **SHOP))
+        assert await served.call(pb.TestWebhookRequest(**SHOP)) == down
         await served.place()
         await asyncio.gather(*served.host.webhooks._updates)
         assert (await served.paused()).failure == down.failure
@@ -247,15 +237,15 @@ async def test_only_the_log_says_that_a_host_is_in_a_private_network(serving, ca
 async def test_an_erasure_deletes_the_webhook(serving) -> None:
     async with receiving() as receiver, serving() as served:
         await served.set(receiver, **SHOP)
-        await served.call(EraseMyDataRequest(person_id="shop"), "shop")
-        assert not (await served.call(webhook_pb.ListWebhooksRequest())).webhooks
+        await served.call(pb.EraseMyDataRequest(person_id="shop"), "shop")
+        assert not (await served.call(pb.ListWebhooksRequest())).webhooks
 
 
 async def test_a_webhook_forgets_its_erased_author(serving, pool) -> None:
     async with receiving() as receiver, serving() as served:
         await served.set(receiver, **BOOKS)
         await served.set(receiver, client_id="olu")
-        await served.call(EraseMyDataRequest(person_id="olu"), "olu")
+        await served.call(pb.EraseMyDataRequest(person_id="olu"), "olu")
     (row,) = await pool.fetch("SELECT set_by FROM webhook WHERE market_id = $1", served.host.market_id)
     assert row["set_by"] != "olu"
 
@@ -266,7 +256,7 @@ async def test_a_wrong_request_names_its_field(serving) -> None:
     async with serving() as served:
         for field, fields in [*wrong, ("kinds", SHOP | {"kinds": ["offer_made"]})]:
             with pytest.raises(InvalidRequest, match=f"{field}: "):
-                await served.call(webhook_pb.SetWebhookRequest(**{"url": "http://a"} | fields))
+                await served.call(pb.SetWebhookRequest(**{"url": "http://a"} | fields))
 
 
 async def test_a_client_reaches_no_webhook_of_the_operators(serving) -> None:
@@ -274,8 +264,8 @@ async def test_a_client_reaches_no_webhook_of_the_operators(serving) -> None:
         stub = WebhookServiceStub(channel)
         metadata = [("authorization", f"Bearer {WALLET.token('client', 'shop')}")]
         for method, request in (
-            (stub.SetWebhook, webhook_pb.SetWebhookRequest(url="http://a", **BOOKS)),
-            (stub.ListWebhooks, webhook_pb.ListWebhooksRequest()),
+            (stub.SetWebhook, pb.SetWebhookRequest(url="http://a", **BOOKS)),
+            (stub.ListWebhooks, pb.ListWebhooksRequest()),
         ):
             assert await method(request, metadata=metadata).code() == grpc.StatusCode.PERMISSION_DENIED
 
@@ -288,7 +278,7 @@ async def test_the_command_sets_tests_lists_and_removes_a_webhook(serving) -> No
     async with receiving() as receiver, serving() as served:
         receiver.secret = (await gig("set", receiver.url, "--name", "books", "--kind", "job_placed")).strip()
         assert await gig("test", "--name", "books") == "The endpoint accepted the message.\n"
-        await served.call(webhook_pb.SetWebhookRequest(url="http://a/[/b]", **SHOP))
+        await served.call(pb.SetWebhookRequest(url="http://a/[/b]", **SHOP))
         assert "books" in await gig("list")
         assert receiver.secret not in await gig("list", "--json")
         await gig("remove", "--name", "books")

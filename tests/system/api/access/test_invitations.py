@@ -9,9 +9,8 @@ import grpc
 import pytest
 
 from gig.client import AsyncOperatorClient
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
-from gig.v1.access_service_pb2 import ListDevicesRequest, SignOutRequest
+from gig.v1 import pb
 from load_tests.load_generator.processes.server import ServerProcess
 from services.calls.caller import bearer
 from tests.support.http_streams import error_code, next_message, open_stream
@@ -44,10 +43,10 @@ async def test_a_link_works_once_and_its_device_renews_until_it_is_signed_out(se
         assert first != second == await exchange(first)
         await http.post("/session", data=(await operator.invite("ivy", ["client"])).code)
         assert await viewer() == "ivy"
-        assert len((await operator.call(ListDevicesRequest(person_id="ivy"))).devices) == 2
+        assert len((await operator.call(pb.ListDevicesRequest(person_id="ivy"))).devices) == 2
         async with await open_stream(http, "/api/PageService/WatchActivity", {"personId": "ivy"}) as feed:
             assert "time" in await next_message(feed)
-            assert len((await operator.call(SignOutRequest(person_id="ivy", all_devices=True))).devices) == 2
+            assert len((await operator.call(pb.SignOutRequest(person_id="ivy", all_devices=True))).devices) == 2
             assert await error_code(feed) == "unauthenticated"
         assert not await viewer()
         assert not await exchange(second)
@@ -59,12 +58,12 @@ async def test_a_sign_out_ends_the_streams_of_a_jwt(server: ServerProcess, every
     metadata = bearer(WALLET.token("courier", name))
     async with operator_of(server) as operator, grpc.aio.insecure_channel(server.target) as channel:
         stub = courier_rpc.CourierServiceStub(channel)
-        request = courier_pb.WatchOffersRequest(courier_id=name)
+        request = pb.WatchOffersRequest(courier_id=name)
         stream = stub.WatchOffers(request, metadata=metadata)
         await stream.read()
-        (device,) = (await operator.call(ListDevicesRequest(person_id=name))).devices
+        (device,) = (await operator.call(pb.ListDevicesRequest(person_id=name))).devices
         await operator.call(
-            SignOutRequest(person_id=name, device_id="" if everywhere else device.device_id, all_devices=everywhere)
+            pb.SignOutRequest(person_id=name, device_id="" if everywhere else device.device_id, all_devices=everywhere)
         )
         for call in (stream, stub.WatchOffers(request, metadata=metadata)):
             with pytest.raises(grpc.aio.AioRpcError, match="signed out"):

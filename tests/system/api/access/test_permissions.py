@@ -16,21 +16,9 @@ from google.protobuf.message_factory import GetMessageClass
 from dispatcher import policy
 from dispatcher.core.roles import Role
 from dispatcher.core.validation import find_message_violations
-from gig.v1 import access_service_pb2 as access_pb
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
-from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from gig.v1 import log_service_pb2 as log_pb
-from gig.v1 import months_pb2 as months_pb
-from gig.v1 import operations_service_pb2 as operations_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import series_pb2 as series_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
-from gig.v1.page_service_pb2 import ReplayOverviewRequest
+from gig.v1 import pb
 from services.calls.caller import bearer
 from services.calls.contract import METHODS
 from services.calls.methods import METHOD_TABLE
@@ -75,145 +63,137 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
     yen.currency_code = "JPY"  # which the market refuses
 
     requests = {
-        "JobService/GetAvailability": job_service_pb.GetAvailabilityRequest(
+        "JobService/GetAvailability": pb.GetAvailabilityRequest(
             client_id=person, pickup=spec().pickup.position, kind=spec().kind
         ),
-        "JobService/SearchAddresses": job_service_pb.SearchAddressesRequest(text="Main Street"),
-        "JobService/ReverseGeocode": job_service_pb.ReverseGeocodeRequest(position=spec().pickup.position),
-        "JobService/QuoteJob": job_service_pb.QuoteJobRequest(request_id="cross", client_id=person, spec=spec()),
-        "JobService/PlaceJob": job_service_pb.PlaceJobRequest(request_id="cross", client_id=person, spec=spec()),
-        "JobService/ImportJobs": job_service_pb.ImportJobsRequest(
-            request_id="cross", client_id=person, content=b"to\nx"
-        ),
-        "JobService/CancelJob": job_service_pb.CancelJobRequest(request_id="cross", client_id=person, job_id=job_id),
-        "JobService/ReportReady": job_service_pb.ReportReadyRequest(
-            request_id="cross", reporter_id=person, job_id=job_id
-        ),
+        "JobService/SearchAddresses": pb.SearchAddressesRequest(text="Main Street"),
+        "JobService/ReverseGeocode": pb.ReverseGeocodeRequest(position=spec().pickup.position),
+        "JobService/QuoteJob": pb.QuoteJobRequest(request_id="cross", client_id=person, spec=spec()),
+        "JobService/PlaceJob": pb.PlaceJobRequest(request_id="cross", client_id=person, spec=spec()),
+        "JobService/ImportJobs": pb.ImportJobsRequest(request_id="cross", client_id=person, content=b"to\nx"),
+        "JobService/CancelJob": pb.CancelJobRequest(request_id="cross", client_id=person, job_id=job_id),
+        "JobService/ReportReady": pb.ReportReadyRequest(request_id="cross", reporter_id=person, job_id=job_id),
         **{
             f"JobService/{name}": kind(request_id="cross", client_id=person, **more)
             for name, kind, more in (
-                ("CreateSeries", series_pb.CreateSeriesRequest, REPEATED),
-                ("ChangeSeries", series_pb.ChangeSeriesRequest, {"series_id": "x"} | REPEATED),
-                ("SkipSeriesDate", series_pb.SkipSeriesDateRequest, {"series_id": "x", "date": "2027-01-06"}),
-                ("EndSeries", series_pb.EndSeriesRequest, {"series_id": "x"}),
+                ("CreateSeries", pb.CreateSeriesRequest, REPEATED),
+                ("ChangeSeries", pb.ChangeSeriesRequest, {"series_id": "x"} | REPEATED),
+                ("SkipSeriesDate", pb.SkipSeriesDateRequest, {"series_id": "x", "date": "2027-01-06"}),
+                ("EndSeries", pb.EndSeriesRequest, {"series_id": "x"}),
             )
         },
-        "JobService/QuoteChange": job_service_pb.QuoteChangeRequest(
-            request_id="cross", client_id=person, job_id=job_id, stops=job_service_pb.OpenStops()
+        "JobService/QuoteChange": pb.QuoteChangeRequest(
+            request_id="cross", client_id=person, job_id=job_id, stops=pb.OpenStops()
         ),
-        "JobService/ChangeJob": job_service_pb.ChangeJobRequest(
-            request_id="cross", client_id=person, job_id=job_id, change_id="x"
-        ),
-        "CourierService/Connect": courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id=person)),
-        "CourierService/GoOnline": courier_pb.GoOnlineRequest(
+        "JobService/ChangeJob": pb.ChangeJobRequest(request_id="cross", client_id=person, job_id=job_id, change_id="x"),
+        "CourierService/Connect": pb.ConnectRequest(hello=pb.Hello(courier_id=person)),
+        "CourierService/GoOnline": pb.GoOnlineRequest(
             request_id="cross", courier_id=person, online=go_online((0.0, 0.0))
         ),
-        "CourierService/ReportLocations": courier_pb.ReportLocationsRequest(
-            courier_id=person, locations=courier_pb.LocationBatch(latitudes=[0.0], longitudes=[0.0])
+        "CourierService/ReportLocations": pb.ReportLocationsRequest(
+            courier_id=person, locations=pb.LocationBatch(latitudes=[0.0], longitudes=[0.0])
         ),
-        "CourierService/AnswerOffer": courier_pb.AnswerOfferRequest(
-            request_id="cross", courier_id=person, answer=courier_pb.OfferAnswer(offer_id="x", answer="ANSWER_DECLINE")
+        "CourierService/AnswerOffer": pb.AnswerOfferRequest(
+            request_id="cross", courier_id=person, answer=pb.OfferAnswer(offer_id="x", answer="ANSWER_DECLINE")
         ),
-        "CourierService/AnswerChange": courier_pb.AnswerChangeRequest(
+        "CourierService/AnswerChange": pb.AnswerChangeRequest(
             request_id="cross",
             courier_id=person,
-            answer=courier_pb.ChangeAnswer(job_id=job_id, change_id="x", answer="ANSWER_DECLINE"),
+            answer=pb.ChangeAnswer(job_id=job_id, change_id="x", answer="ANSWER_DECLINE"),
         ),
-        "CourierService/RepriceRide": courier_pb.RepriceRideRequest(
+        "CourierService/RepriceRide": pb.RepriceRideRequest(
             request_id="cross", courier_id=person, job_id=job_id, ends_here=True
         ),
-        "CourierService/ReportProgress": courier_pb.ReportProgressRequest(
+        "CourierService/ReportProgress": pb.ReportProgressRequest(
             request_id="cross",
             courier_id=person,
-            progress=courier_pb.Progress(job_id="x", step="PROGRESS_STEP_ARRIVED"),
+            progress=pb.Progress(job_id="x", step="PROGRESS_STEP_ARRIVED"),
         ),
-        "CourierService/AddProof": courier_pb.AddProofRequest(
+        "CourierService/AddProof": pb.AddProofRequest(
             request_id="cross", courier_id=person, job_id=job_id, kind="PROOF_KIND_PHOTO", content=PNG
         ),
-        "CourierService/ConfirmReservation": courier_pb.ConfirmReservationRequest(
+        "CourierService/ConfirmReservation": pb.ConfirmReservationRequest(
             request_id="cross", courier_id=person, job_id=job_id
         ),
-        "CourierService/GiveBackReservation": courier_pb.GiveBackReservationRequest(
+        "CourierService/GiveBackReservation": pb.GiveBackReservationRequest(
             request_id="cross", courier_id=person, job_id=job_id
         ),
-        "CourierService/ChooseNextStop": courier_pb.ChooseNextStopRequest(
+        "CourierService/ChooseNextStop": pb.ChooseNextStopRequest(
             request_id="cross", courier_id=person, job_ids=[job_id]
         ),
-        "CourierService/SetBreak": courier_pb.SetBreakRequest(request_id="cross", courier_id=person),
-        "CourierService/SetDestination": courier_pb.SetDestinationRequest(
-            request_id="cross", courier_id=person, destination=types_pb.Position(latitude=1.0, longitude=1.0)
+        "CourierService/SetBreak": pb.SetBreakRequest(request_id="cross", courier_id=person),
+        "CourierService/SetDestination": pb.SetDestinationRequest(
+            request_id="cross", courier_id=person, destination=pb.Position(latitude=1.0, longitude=1.0)
         ),
-        "RatingService/RateJob": rating_pb.RateJobRequest(
+        "RatingService/RateJob": pb.RateJobRequest(
             request_id="cross", job_id=job_id, rater="ACTOR_CLIENT", rater_id=person, stars=3
         ),
-        "PayService/GetStatement": pay_pb.GetStatementRequest(worker_id=person),
-        "LogService/GetReceipt": log_pb.GetReceiptRequest(worker_id=person),
-        "PayService/GetAccount": pay_pb.GetAccountRequest(person_id=person),
-        "PayService/GetMonth": months_pb.GetMonthRequest(person_id=person),
-        "PayService/ListMonthLines": months_pb.ListMonthLinesRequest(person_id=person),
-        "PayService/GetTimesheet": months_pb.GetTimesheetRequest(courier_id=person),
-        "PayService/ExportMonth": months_pb.ExportMonthRequest(person_id=person),
-        "OperationsService/GetClientTariff": operations_pb.GetClientTariffRequest(client_id=person),
-        "OperationsService/ListOpenAccounts": operations_pb.ListOpenAccountsRequest(),
-        "PayService/AddExpense": pay_pb.AddExpenseRequest(
+        "PayService/GetStatement": pb.GetStatementRequest(worker_id=person),
+        "LogService/GetReceipt": pb.GetReceiptRequest(worker_id=person),
+        "PayService/GetAccount": pb.GetAccountRequest(person_id=person),
+        "PayService/GetMonth": pb.GetMonthRequest(person_id=person),
+        "PayService/ListMonthLines": pb.ListMonthLinesRequest(person_id=person),
+        "PayService/GetTimesheet": pb.GetTimesheetRequest(courier_id=person),
+        "PayService/ExportMonth": pb.ExportMonthRequest(person_id=person),
+        "OperationsService/GetClientTariff": pb.GetClientTariffRequest(client_id=person),
+        "OperationsService/ListOpenAccounts": pb.ListOpenAccountsRequest(),
+        "PayService/AddExpense": pb.AddExpenseRequest(
             request_id="cross", courier_id=person, job_id=job_id, kind="EXPENSE_KIND_TOLL", minor_units=100
         ),
-        "PayService/AddTip": pay_pb.AddTipRequest(request_id="cross", client_id=person, job_id=job_id, minor_units=100),
-        "TransparencyService/ContestDecision": transparency_pb.ContestDecisionRequest(
+        "PayService/AddTip": pb.AddTipRequest(request_id="cross", client_id=person, job_id=job_id, minor_units=100),
+        "TransparencyService/ContestDecision": pb.ContestDecisionRequest(
             request_id="cross", person_id=person, decision_id="x", statement="no"
         ),
-        "TransparencyService/EraseMyData": transparency_pb.EraseMyDataRequest(request_id="cross", person_id=person),
-        "TransparencyService/ExplainDecision": transparency_pb.ExplainDecisionRequest(decision_id=known["decision"]),
+        "TransparencyService/EraseMyData": pb.EraseMyDataRequest(request_id="cross", person_id=person),
+        "TransparencyService/ExplainDecision": pb.ExplainDecisionRequest(decision_id=known["decision"]),
         # The months are in the wrong order, so that permitted calls end without a replay of the log.
-        "TransparencyService/GetReport": transparency_pb.GetReportRequest(
+        "TransparencyService/GetReport": pb.GetReportRequest(
             kind="REPORT_KIND_NOTICE", format="REPORT_FORMAT_JSON", first_month="2027-02", last_month="2027-01"
         ),
-        "OversightService/PreviewPolicy": oversight_pb.PreviewPolicyRequest(policy=yen),
-        "OversightService/SetPolicy": oversight_pb.SetPolicyRequest(request_id="cross", operator_id=person, policy=yen),
-        "OversightService/SetZones": oversight_pb.SetZonesRequest(request_id="cross", operator_id=person, geojson="{}"),
+        "OversightService/PreviewPolicy": pb.PreviewPolicyRequest(policy=yen),
+        "OversightService/SetPolicy": pb.SetPolicyRequest(request_id="cross", operator_id=person, policy=yen),
+        "OversightService/SetZones": pb.SetZonesRequest(request_id="cross", operator_id=person, geojson="{}"),
         **{
             f"OperationsService/{name}": kind(request_id="cross", operator_id=person, reason="look", **more)
             for name, kind, more in (
-                ("SettleAccount", operations_pb.SettleAccountRequest, {"person_id": "x"}),
+                ("SettleAccount", pb.SettleAccountRequest, {"person_id": "x"}),
                 (
                     "CorrectShift",
-                    months_pb.CorrectShiftRequest,
+                    pb.CorrectShiftRequest,
                     {"courier_id": "x", "start_time": {"seconds": 2**30}, "end_time": {"seconds": 2**30}},
                 ),
-                ("ReverseEntry", operations_pb.ReverseEntryRequest, {"person_id": "x", "sequence": 1}),
-                ("SettleMonth", months_pb.SettleMonthRequest, {"month": "2027-01", "periods": [PERIOD]}),
-                ("SetClientTariff", operations_pb.SetClientTariffRequest, {"client_id": "x"}),
-                ("AdmitCourier", operations_pb.AdmitCourierRequest, {"courier_id": "x"}),
-                ("SuspendAdmission", operations_pb.SuspendAdmissionRequest, {"courier_id": "y"}),
-                ("PauseIntake", operations_pb.PauseIntakeRequest, {"zone": "x", "until_time": {"seconds": 2**32}}),
-                ("ResumeIntake", operations_pb.ResumeIntakeRequest, {"zone": "x"}),
-                ("PinSeries", operations_pb.PinSeriesRequest, {"series_id": "x", "unpin": True}),
-                ("SetClientLimits", operations_pb.SetClientLimitsRequest, {"client_id": "x"}),
+                ("ReverseEntry", pb.ReverseEntryRequest, {"person_id": "x", "sequence": 1}),
+                ("SettleMonth", pb.SettleMonthRequest, {"month": "2027-01", "periods": [PERIOD]}),
+                ("SetClientTariff", pb.SetClientTariffRequest, {"client_id": "x"}),
+                ("AdmitCourier", pb.AdmitCourierRequest, {"courier_id": "x"}),
+                ("SuspendAdmission", pb.SuspendAdmissionRequest, {"courier_id": "y"}),
+                ("PauseIntake", pb.PauseIntakeRequest, {"zone": "x", "until_time": {"seconds": 2**32}}),
+                ("ResumeIntake", pb.ResumeIntakeRequest, {"zone": "x"}),
+                ("PinSeries", pb.PinSeriesRequest, {"series_id": "x", "unpin": True}),
+                ("SetClientLimits", pb.SetClientLimitsRequest, {"client_id": "x"}),
             )
         },
-        "AccessService/InvitePerson": access_pb.InvitePersonRequest(
+        "AccessService/InvitePerson": pb.InvitePersonRequest(
             request_id="cross", operator_id=person, person_id="guest", roles=["client"]
         ),
-        "PageService/ReplayOverview": ReplayOverviewRequest(time={"seconds": 2**32}),
-        "AccessService/ListDevices": access_pb.ListDevicesRequest(person_id=person),
-        "AccessService/SignOut": access_pb.SignOutRequest(
+        "PageService/ReplayOverview": pb.ReplayOverviewRequest(time={"seconds": 2**32}),
+        "AccessService/ListDevices": pb.ListDevicesRequest(person_id=person),
+        "AccessService/SignOut": pb.SignOutRequest(
             request_id="cross", operator_id=person, person_id="guest", all_devices=True
         ),
-        "OperationsService/PreviewTariff": operations_pb.PreviewTariffRequest(tariff={"kind": "JOB_KIND_RIDE"}),
-        "OperationsService/GetClientLimits": operations_pb.GetClientLimitsRequest(client_id=person),
-        "OperationsService/Intervene": operations_pb.InterveneRequest(
+        "OperationsService/PreviewTariff": pb.PreviewTariffRequest(tariff={"kind": "JOB_KIND_RIDE"}),
+        "OperationsService/GetClientLimits": pb.GetClientLimitsRequest(client_id=person),
+        "OperationsService/Intervene": pb.InterveneRequest(
             request_id="cross", operator_id=person, reason="look", kind=1, job_ids=["x"]
         ),
-        "OversightService/SetBlock": oversight_pb.SetBlockRequest(
+        "OversightService/SetBlock": pb.SetBlockRequest(
             blocked=False, request_id="cross", operator_id=person, client_id="a", courier_id="b", reason="asked for it"
         ),
-        "OversightService/OpenReview": oversight_pb.OpenReviewRequest(
+        "OversightService/OpenReview": pb.OpenReviewRequest(
             request_id="cross", operator_id=person, subject_id="a", statement="look"
         ),
-        "OversightService/ClaimReview": oversight_pb.ClaimReviewRequest(
-            request_id="cross", reviewer_id=person, review_id="x"
-        ),
-        "OversightService/DecideReview": oversight_pb.DecideReviewRequest(
+        "OversightService/ClaimReview": pb.ClaimReviewRequest(request_id="cross", reviewer_id=person, review_id="x"),
+        "OversightService/DecideReview": pb.DecideReviewRequest(
             request_id="cross",
             reviewer_id=person,
             review_id="x",
@@ -240,13 +220,13 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
 def request_by(role: str, path: str, person: str, known: dict[str, str]) -> Any:
     """Return a valid request about ``person`` in the field in which callers of this role name themselves."""
     if (path, role) == ("JobService/ListJobs", "vendor"):
-        return job_service_pb.ListJobsRequest(vendor_id=person)
+        return pb.ListJobsRequest(vendor_id=person)
     if path == "AccessService/CreateKey":
-        return access_pb.CreateKeyRequest(
+        return pb.CreateKeyRequest(
             request_id="cross", person_id=person, for_tracker=role == "courier", for_witness=role == Role.REPRESENTATIVE
         )
     if path == "AccessService/SignOut" and role != "operator":
-        return access_pb.SignOutRequest(request_id="cross", person_id=person, device_id="x")
+        return pb.SignOutRequest(request_id="cross", person_id=person, device_id="x")
     return request_about(path, person, known)
 
 
@@ -335,10 +315,10 @@ async def test_streams_end_when_their_token_expires_and_resume_with_a_new_one(se
         jobs = job_rpc.JobServiceStub(opened)
 
         courier = couriers.Connect(metadata=bearer(WALLET.issuer.token("courier", name, about_to_expire)))
-        await courier.write(courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id=name)))
+        await courier.write(pb.ConnectRequest(hello=pb.Hello(courier_id=name)))
         token = (await courier.read()).welcome.resume_token
         old = bearer(WALLET.issuer.token("client", name, about_to_expire))
-        watch = jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=placed.job.job_id), metadata=old)
+        watch = jobs.WatchJob(pb.WatchJobRequest(job_id=placed.job.job_id), metadata=old)
         await watch.read()
 
         for stream in (courier, watch):
@@ -348,6 +328,6 @@ async def test_streams_end_when_their_token_expires_and_resume_with_a_new_one(se
             assert "expired" in ended.value.details()
 
         again = couriers.Connect(metadata=caller("courier", name))
-        await again.write(courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id=name, resume_token=token)))
+        await again.write(pb.ConnectRequest(hello=pb.Hello(courier_id=name, resume_token=token)))
         assert (await again.read()).welcome.resume_token == token
         again.cancel()

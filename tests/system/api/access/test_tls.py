@@ -18,8 +18,8 @@ import trustme
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 from typer.testing import CliRunner
 
-from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as rpc
+from gig.v1 import pb
 from load_tests.load_generator.processes.server import ServerProcess
 from services.cli.main import app
 from tests.support.signing import caller
@@ -72,7 +72,7 @@ async def call_status(target: str, credentials: grpc.ChannelCredentials | None) 
     async with made as channel:
         try:
             await rpc.OversightServiceStub(channel).GetZones(
-                oversight_pb.GetZonesRequest(), timeout=LIMIT_S, metadata=caller("client", "ann")
+                pb.GetZonesRequest(), timeout=LIMIT_S, metadata=caller("client", "ann")
             )
         except grpc.aio.AioRpcError as error:
             return error.code()

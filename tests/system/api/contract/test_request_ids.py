@@ -7,32 +7,29 @@ import pytest
 from google.protobuf.descriptor import Descriptor
 
 from dispatcher.core.ids import SECRET_BYTES
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.calls.contract import METHODS
 from tests.support.signing import caller
 
 
-def go_online(island: tuple[float, float]) -> courier_pb.GoOnline:
-    return courier_pb.GoOnline(
-        profile=courier_pb.CourierProfile(vehicle_type=types_pb.VEHICLE_TYPE_CAR),
-        position=types_pb.Position(latitude=island[0], longitude=island[1]),
+def go_online(island: tuple[float, float]) -> pb.GoOnline:
+    return pb.GoOnline(
+        profile=pb.CourierProfile(vehicle_type=pb.VEHICLE_TYPE_CAR),
+        position=pb.Position(latitude=island[0], longitude=island[1]),
     )
 
 
 async def test_an_erasure_can_reuse_the_request_id_of_another_method(couriers, transparency, name, island) -> None:
-    online = courier_pb.GoOnlineRequest(request_id="0", courier_id=name, online=go_online(island))
+    online = pb.GoOnlineRequest(request_id="0", courier_id=name, online=go_online(island))
     await couriers.GoOnline(online)
-    offline = courier_pb.GoOfflineRequest(request_id="1", courier_id=name)
+    offline = pb.GoOfflineRequest(request_id="1", courier_id=name)
     await couriers.GoOffline(offline)
-    erase = transparency_pb.EraseMyDataRequest(request_id="1", person_id=name)
+    erase = pb.EraseMyDataRequest(request_id="1", person_id=name)
     assert erase.SerializeToString() == offline.SerializeToString()
     erased = await transparency.EraseMyData(erase, metadata=caller("courier", name))
     assert erased.events >= 2
     with pytest.raises(grpc.aio.AioRpcError) as fault:
-        await couriers.GetCourier(courier_pb.GetCourierRequest(courier_id=name))
+        await couriers.GetCourier(pb.GetCourierRequest(courier_id=name))
     assert fault.value.code() is grpc.StatusCode.NOT_FOUND
 
 
@@ -51,7 +48,7 @@ def fields_below(message: Descriptor, seen: set[str]) -> set[str]:
 def test_no_answer_has_a_field_for_the_secret_of_the_market() -> None:
     seen: set[str] = set()
     answers = set[str]().union(*(fields_below(method.output_type, seen) for method in METHODS.values()))
-    secrets = {field for field in fields_below(events_pb.Event.DESCRIPTOR, set()) if field.endswith(".secret")}
+    secrets = {field for field in fields_below(pb.Event.DESCRIPTOR, set()) if field.endswith(".secret")}
     assert secrets == {"gig.v1.MarketOpened.secret", "gig.v1.MarketResumed.secret"}
     assert not answers & (secrets | {"gig.v1.Request.call_key"})
     assert SECRET_BYTES == 32

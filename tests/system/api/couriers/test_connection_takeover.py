@@ -10,7 +10,7 @@ import grpc
 import pytest
 from google.rpc import error_details_pb2, status_pb2
 
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from tests.support.signing import caller
 from tests.support.stream import CourierClient, place_request
 
@@ -19,7 +19,7 @@ CONNECTIONS = 24
 
 async def hello(stub: Any, courier_id: str, token: str = "") -> Any:
     call = stub.Connect(metadata=caller("courier", courier_id))
-    await call.write(courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id=courier_id, resume_token=token)))
+    await call.write(pb.ConnectRequest(hello=pb.Hello(courier_id=courier_id, resume_token=token)))
     return call
 
 
@@ -77,7 +77,7 @@ async def test_messages_during_takeovers_reach_the_last_connection_once_and_in_o
     welcome = await bo.hello()
     assert welcome.handled_number == bo.number
     offer = await bo.offer()
-    seen = await bo.done(answer=courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT))
+    seen = await bo.done(answer=pb.OfferAnswer(offer_id=offer.offer_id, answer=pb.ANSWER_ACCEPT))
     numbers = [message.number for message in seen if message.number]
     assert numbers == sorted(set(numbers))
     assert not any(message.HasField("offer") for message in seen)
@@ -104,7 +104,7 @@ async def test_an_app_that_reconnects_at_once_does_not_end_the_newer_phone(
     await old.online(island)
     await new.hello()
     notice = (await new.read()).notice
-    assert notice.device.trouble == courier_pb.DEVICE_TROUBLE_OTHER_PHONE
+    assert notice.device.trouble == pb.DEVICE_TROUBLE_OTHER_PHONE
     reason, wait_s = await refused(old.call)
     assert reason == "TAKEN_OVER"
     assert wait_s >= 10
@@ -112,7 +112,7 @@ async def test_an_app_that_reconnects_at_once_does_not_end_the_newer_phone(
         reason, wait_s = await refused(await hello(couriers, name, token))
         assert reason == "TAKEN_OVER"
         assert 0 < wait_s <= 60
-    await new.done(locations=courier_pb.LocationBatch(latitudes=[island[0]], longitudes=[island[1]]))
+    await new.done(locations=pb.LocationBatch(latitudes=[island[0]], longitudes=[island[1]]))
 
 
 async def test_a_replaced_phone_can_connect_once_the_other_one_has_gone(

@@ -9,8 +9,7 @@ from typing import Any
 import grpc
 import pytest
 
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pb
 from tests.support.signing import caller
 from tests.support.stream import LIMIT_S, go_online, place_request
 
@@ -20,7 +19,7 @@ Until = Callable[[str], Any]
 @asynccontextmanager
 async def offers_of(couriers, courier_id: str, token: str = "", last_received: int = 0) -> AsyncIterator[Until]:
     """Yield a function that reads the stream up to a kind of message, and returns that message."""
-    request = courier_pb.WatchOffersRequest(courier_id=courier_id, resume_token=token, last_received=last_received)
+    request = pb.WatchOffersRequest(courier_id=courier_id, resume_token=token, last_received=last_received)
     stream = couriers.WatchOffers(request, metadata=caller("courier", courier_id), timeout=2 * LIMIT_S)
 
     async def until(kind: str) -> Any:
@@ -35,7 +34,7 @@ async def offers_of(couriers, courier_id: str, token: str = "", last_received: i
 
 
 async def begin_shift(couriers, courier_id: str, at: tuple[float, float]) -> None:
-    request = courier_pb.GoOnlineRequest(request_id="on", courier_id=courier_id, online=go_online(at))
+    request = pb.GoOnlineRequest(request_id="on", courier_id=courier_id, online=go_online(at))
     await couriers.GoOnline(request, metadata=caller("courier", courier_id))
 
 
@@ -49,21 +48,21 @@ async def test_a_whole_shift_needs_only_offers_and_single_calls(jobs, couriers, 
         job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
         offer = (await until("offer")).offer
 
-        answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT)
+        answer = pb.OfferAnswer(offer_id=offer.offer_id, answer=pb.ANSWER_ACCEPT)
         await couriers.AnswerOffer(
-            courier_pb.AnswerOfferRequest(request_id="yes", courier_id=bo, answer=answer), metadata=signed
+            pb.AnswerOfferRequest(request_id="yes", courier_id=bo, answer=answer), metadata=signed
         )
-        assert (await until("offer_closed")).offer_closed.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED
+        assert (await until("offer_closed")).offer_closed.outcome == pb.OFFER_OUTCOME_ACCEPTED
 
         for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
-            progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}")
+            progress = pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}")
             await couriers.ReportProgress(
-                courier_pb.ReportProgressRequest(request_id=step, courier_id=bo, progress=progress), metadata=signed
+                pb.ReportProgressRequest(request_id=step, courier_id=bo, progress=progress), metadata=signed
             )
-        while (await until("job")).job.state != job_pb.JOB_STATE_COMPLETED:
+        while (await until("job")).job.state != pb.JOB_STATE_COMPLETED:
             pass
 
-        await couriers.GoOffline(courier_pb.GoOfflineRequest(request_id="off", courier_id=bo), metadata=signed)
+        await couriers.GoOffline(pb.GoOfflineRequest(request_id="off", courier_id=bo), metadata=signed)
         while (await until("notice")).notice.text != "You're offline.":
             pass
 
@@ -84,6 +83,6 @@ async def test_an_app_that_watches_again_gets_the_offers_that_it_missed(jobs, co
 async def test_nobody_watches_the_offers_of_another_courier(couriers, name) -> None:
     with pytest.raises(grpc.aio.AioRpcError) as refused:
         await couriers.WatchOffers(
-            courier_pb.WatchOffersRequest(courier_id=name), metadata=caller("courier", f"{name}-other")
+            pb.WatchOffersRequest(courier_id=name), metadata=caller("courier", f"{name}-other")
         ).read()
     assert refused.value.code() is grpc.StatusCode.PERMISSION_DENIED

@@ -18,9 +18,7 @@ from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 from google.rpc import error_details_pb2
 
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from services.calls.contract import METHODS
 from tests.support.signing import WALLET, signature
 from tests.support.stream import LIMIT_S, place_request
@@ -72,27 +70,25 @@ def client(request: pytest.FixtureRequest, server) -> Client:
 async def test_a_client_quotes_places_watches_and_cancels_a_job(client: Client, name: str, island) -> None:
     wanted = place_request(name, island).spec
     quoted = await client.call(
-        "JobService/QuoteJob", job_service_pb.QuoteJobRequest(request_id=f"{name}-q", client_id=name, spec=wanted)
+        "JobService/QuoteJob", pb.QuoteJobRequest(request_id=f"{name}-q", client_id=name, spec=wanted)
     )
     placed = await client.call(
         "JobService/PlaceJob",
-        job_service_pb.PlaceJobRequest(request_id=f"{name}-p", client_id=name, quote_id=quoted.quote.quote_id),
+        pb.PlaceJobRequest(request_id=f"{name}-p", client_id=name, quote_id=quoted.quote.quote_id),
     )
     assert placed.job.fare == quoted.quote.fare
 
     states = []
     async with asyncio.timeout(LIMIT_S):
         async for answer in client.watch(
-            "JobService/WatchJob", job_service_pb.WatchJobRequest(job_id=placed.job.job_id), **dict(WALLET.client(name))
+            "JobService/WatchJob", pb.WatchJobRequest(job_id=placed.job.job_id), **dict(WALLET.client(name))
         ):
             states.append(answer.job.state)
             if len(states) == 1:
-                request = job_service_pb.CancelJobRequest(
-                    request_id=f"{name}-c", client_id=name, job_id=placed.job.job_id
-                )
+                request = pb.CancelJobRequest(request_id=f"{name}-c", client_id=name, job_id=placed.job.job_id)
                 await client.call("JobService/CancelJob", request)
 
-    assert (states[0], states[-1]) == (job_pb.JOB_STATE_QUEUED, job_pb.JOB_STATE_CANCELLED)
+    assert (states[0], states[-1]) == (pb.JOB_STATE_QUEUED, pb.JOB_STATE_CANCELLED)
 
 
 async def test_an_error_has_the_same_details_as_over_grpc(client: Client, name: str, island) -> None:
@@ -108,7 +104,7 @@ async def test_an_error_has_the_same_details_as_over_grpc(client: Client, name: 
 
 
 async def test_a_stream_ends_with_the_error_of_its_call(client: Client, name: str) -> None:
-    request = job_service_pb.WatchJobRequest(job_id=f"{name}-none")
+    request = pb.WatchJobRequest(job_id=f"{name}-none")
     with pytest.raises(ConnectError) as refused:
         await anext(client.watch("JobService/WatchJob", request, **dict(WALLET.client(name))))
     assert refused.value.code is Code.NOT_FOUND
@@ -116,7 +112,7 @@ async def test_a_stream_ends_with_the_error_of_its_call(client: Client, name: st
 
 async def test_an_export_arrives_complete(client: Client, name: str, island) -> None:
     await client.call("JobService/PlaceJob", place_request(name, island))
-    request = transparency_pb.ExportMyDataRequest(person_id=name)
+    request = pb.ExportMyDataRequest(person_id=name)
     path = "TransparencyService/ExportMyData"
     parts = [part async for part in client.watch(path, request, **dict(WALLET.client(name)))]
     with zipfile.ZipFile(io.BytesIO(b"".join(part.chunk for part in parts))) as archive:
@@ -125,7 +121,7 @@ async def test_an_export_arrives_complete(client: Client, name: str, island) -> 
 
 async def test_a_deadline_applies_on_the_server(client: Client, name: str, island) -> None:
     placed = await client.call("JobService/PlaceJob", place_request(name, island))
-    request = job_service_pb.WatchJobRequest(job_id=placed.job.job_id)
+    request = pb.WatchJobRequest(job_id=placed.job.job_id)
     headers = dict(WALLET.client(name)) | {"connect-timeout-ms": "300"}
 
     async def watch_until_the_end() -> None:

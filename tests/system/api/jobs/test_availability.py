@@ -8,23 +8,21 @@ import pytest
 from dispatcher import policy
 from dispatcher.market.rounds.availability import RESOLUTION
 from geo.positions.cells import cell_at, cell_centre
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from tests.support.hand_market import hand_market
 from tests.support.stream import CourierClient
 
 
-def request(name: str, place: tuple[float, float]) -> job_service_pb.GetAvailabilityRequest:
-    pickup = types_pb.Position(latitude=place[0], longitude=place[1])
-    return job_service_pb.GetAvailabilityRequest(client_id=name, pickup=pickup, kind=types_pb.JOB_KIND_RIDE)
+def request(name: str, place: tuple[float, float]) -> pb.GetAvailabilityRequest:
+    pickup = pb.Position(latitude=place[0], longitude=place[1])
+    return pb.GetAvailabilityRequest(client_id=name, pickup=pickup, kind=pb.JOB_KIND_RIDE)
 
 
 async def test_a_client_sees_couriers_wait_and_surge_before_an_order(jobs, connect, name, island) -> None:
     bo = connect(f"{name}-bo")
     await bo.online(island)
     answer = await jobs.GetAvailability(request(name, island))
-    assert answer.couriers == job_service_pb.COURIER_SUPPLY_FEW
+    assert answer.couriers == pb.COURIER_SUPPLY_FEW
     assert answer.expected_wait.seconds > 0
     assert answer.expected_wait.seconds % 60 == 0
     assert answer.surge_multiplier_percent == 100
@@ -50,16 +48,16 @@ async def test_answers_for_all_places_around_do_not_show_that_a_courier_has_move
         await bo.online((latitude, longitude))
         for north, east in ((0, 0), (0.009, 0), (0, 0.012), (-0.009, 0), (0, -0.012)):
             market.clock.wait(200)
-            moved = courier_pb.LocationBatch(latitudes=[latitude + north], longitudes=[longitude + east])
+            moved = pb.LocationBatch(latitudes=[latitude + north], longitudes=[longitude + east])
             await bo.done(locations=moved)
             answers = [await market.jobs.GetAvailability(request("ann", place)) for place in around]
             seen.append([answer.couriers for answer in answers])
-    assert job_service_pb.COURIER_SUPPLY_FEW in seen[0]
+    assert pb.COURIER_SUPPLY_FEW in seen[0]
     assert all(answers == seen[0] for answers in seen)
 
 
 async def test_a_request_without_a_pickup_names_the_field(jobs, name) -> None:
     with pytest.raises(grpc.aio.AioRpcError) as refused:
-        await jobs.GetAvailability(job_service_pb.GetAvailabilityRequest(client_id=name, kind=types_pb.JOB_KIND_RIDE))
+        await jobs.GetAvailability(pb.GetAvailabilityRequest(client_id=name, kind=pb.JOB_KIND_RIDE))
     assert refused.value.code() == grpc.StatusCode.INVALID_ARGUMENT
     assert "pickup" in refused.value.details()

@@ -11,29 +11,24 @@ import grpc
 import pytest
 from google.protobuf.json_format import MessageToJson
 
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from tests.support.interventions import agreed, intervene
 from tests.support.kit import PNG
 from tests.support.signing import WALLET, caller
 from tests.support.steps import export, export_archive, refused
 from tests.support.stream import place_request
 
-CONTENT = job_pb.JobContent(
-    pickup=job_pb.StopDetails(instructions="Ask for order 812.\nPay nothing."),
-    dropoff=job_pb.StopDetails(contact_reference="call-7f3a91", instructions="Third floor"),
-    items=[job_pb.Item(title="Oat milk, 1 l", quantity=2, reference="812/1")],
+CONTENT = pb.JobContent(
+    pickup=pb.StopDetails(instructions="Ask for order 812.\nPay nothing."),
+    dropoff=pb.StopDetails(contact_reference="call-7f3a91", instructions="Third floor"),
+    items=[pb.Item(title="Oat milk, 1 l", quantity=2, reference="812/1")],
 )
 
 
-def content_of(job: job_pb.Job) -> job_pb.JobContent:
+def content_of(job: pb.Job) -> pb.JobContent:
     """Return the items of a job with two stops and the details of both, as an order has them."""
     pickup, dropoff = (stop.details if stop.HasField("details") else None for stop in job.stops)
-    return job_pb.JobContent(pickup=pickup, dropoff=dropoff, items=job.items)
+    return pb.JobContent(pickup=pickup, dropoff=dropoff, items=job.items)
 
 
 async def test_client_and_courier_see_what_a_job_contains(jobs, connect, name, island) -> None:
@@ -48,14 +43,14 @@ async def test_client_and_courier_see_what_a_job_contains(jobs, connect, name, i
     for step in ("ARRIVED", "PICKED_UP"):
         await bo.report(placed.job_id, step)
     await bo.send(progress={"job_id": placed.job_id, "step": "PROGRESS_STEP_COMPLETED"})
-    assert content_of(await bo.job("COMPLETED")) == job_pb.JobContent()
-    ended = (await jobs.GetJob(job_service_pb.GetJobRequest(job_id=placed.job_id))).job
+    assert content_of(await bo.job("COMPLETED")) == pb.JobContent()
+    ended = (await jobs.GetJob(pb.GetJobRequest(job_id=placed.job_id))).job
     assert content_of(ended) == CONTENT
 
 
 @pytest.mark.parametrize("text", ["+4915112345678", "0151 1234567", "15112345678", "ann@example.org", "tel:+49151"])
 async def test_a_phone_number_or_an_email_address_is_no_contact_reference(jobs, name, island, text) -> None:
-    content = job_pb.JobContent(dropoff=job_pb.StopDetails(contact_reference=text))
+    content = pb.JobContent(dropoff=pb.StopDetails(contact_reference=text))
     request = place_request(name, island, content=content)
     details = await refused(jobs.PlaceJob(request), grpc.StatusCode.INVALID_ARGUMENT)
     assert "spec.content.dropoff.contact_reference" in details
@@ -63,8 +58,8 @@ async def test_a_phone_number_or_an_email_address_is_no_contact_reference(jobs, 
 
 
 async def test_a_job_cannot_contain_texts_without_end(jobs, name, island) -> None:
-    items = [job_pb.Item(title="x" * 120, reference="y" * 64)] * 50
-    request = place_request(name, island, content=job_pb.JobContent(items=[*items]))
+    items = [pb.Item(title="x" * 120, reference="y" * 64)] * 50
+    request = place_request(name, island, content=pb.JobContent(items=[*items]))
     request.spec.content.pickup.instructions = "z" * 1000
     assert "spec.content: is 10,4" in await refused(jobs.PlaceJob(request), grpc.StatusCode.INVALID_ARGUMENT)
     del request.spec.content.items[40:]
@@ -79,11 +74,11 @@ async def test_the_client_gives_the_courier_a_code_for_the_pickup(jobs, couriers
     assert len(code) == 6
 
     await bo.accept((await bo.offer()).offer_id)
-    seen = await couriers.GetCourier(courier_pb.GetCourierRequest(courier_id=bo.courier_id))
-    assert seen.jobs[0].stops[0].proof == job_pb.PROOF_KIND_CODE
+    seen = await couriers.GetCourier(pb.GetCourierRequest(courier_id=bo.courier_id))
+    assert seen.jobs[0].stops[0].proof == pb.PROOF_KIND_CODE
     assert code not in str(seen)
 
-    picked_up = courier_pb.Progress(job_id=placed.job_id, step="PROGRESS_STEP_PICKED_UP")
+    picked_up = pb.Progress(job_id=placed.job_id, step="PROGRESS_STEP_PICKED_UP")
     assert "requires the pickup code" in (await bo.refused(progress=picked_up)).message
     picked_up.code = f"{(int(code) + 1) % 10**6:06d}"
     for _ in range(5):
@@ -93,9 +88,9 @@ async def test_the_client_gives_the_courier_a_code_for_the_pickup(jobs, couriers
     late = await bo.refused(progress=picked_up)
     assert late.code == grpc.StatusCode.RESOURCE_EXHAUSTED.value[0]
 
-    get = job_service_pb.GetJobRequest(job_id=placed.job_id)
+    get = pb.GetJobRequest(job_id=placed.job_id)
     assert (await jobs.GetJob(get, metadata=caller("operator", "olu"))).job.stops[0].code == code
-    listed = await jobs.ListJobs(job_service_pb.ListJobsRequest(client_id=name))
+    listed = await jobs.ListJobs(pb.ListJobsRequest(client_id=name))
     assert [job.stops[0].code for job in listed.jobs] == [code]
 
 
@@ -104,17 +99,17 @@ async def test_a_phone_that_was_offline_sends_the_code_later(jobs, couriers, ove
     await bo.online(island)
     placed = (await jobs.PlaceJob(place_request(name, island, needs_pickup_code=True))).job
     await bo.accept((await bo.offer()).offer_id)
-    picked_up = courier_pb.Progress(job_id=placed.job_id, step="PROGRESS_STEP_PICKED_UP", code=placed.stops[0].code)
-    picked_up.occurred_time.CopyFrom((await oversight.GetMarket(oversight_pb.GetMarketRequest())).market.time)
+    picked_up = pb.Progress(job_id=placed.job_id, step="PROGRESS_STEP_PICKED_UP", code=placed.stops[0].code)
+    picked_up.occurred_time.CopyFrom((await oversight.GetMarket(pb.GetMarketRequest())).market.time)
     bo.cut()
-    report = courier_pb.ReportProgressRequest(request_id="p", courier_id=bo.courier_id, progress=picked_up)
+    report = pb.ReportProgressRequest(request_id="p", courier_id=bo.courier_id, progress=picked_up)
     job = (await couriers.ReportProgress(report)).job
-    assert job.state == job_pb.JOB_STATE_PICKED_UP
-    assert not (await jobs.GetJob(job_service_pb.GetJobRequest(job_id=placed.job_id))).job.stops[0].code
+    assert job.state == pb.JOB_STATE_PICKED_UP
+    assert not (await jobs.GetJob(pb.GetJobRequest(job_id=placed.job_id))).job.stops[0].code
 
 
-def photo(courier_id: str, job_id: str, content: bytes = PNG, request_id: str = "photo") -> courier_pb.AddProofRequest:
-    return courier_pb.AddProofRequest(
+def photo(courier_id: str, job_id: str, content: bytes = PNG, request_id: str = "photo") -> pb.AddProofRequest:
+    return pb.AddProofRequest(
         request_id=request_id, courier_id=courier_id, job_id=job_id, kind="PROOF_KIND_PHOTO", content=content
     )
 
@@ -143,7 +138,7 @@ async def test_a_photo_proves_a_delivery(jobs, couriers, connect, name, island) 
     (proof,) = job.proofs
     assert (proof.sha256, proof.media_type) == (hashlib.sha256(content).hexdigest(), "image/png")
 
-    get = job_service_pb.GetProofRequest(job_id=placed.job_id)
+    get = pb.GetProofRequest(job_id=placed.job_id)
     assert (await jobs.GetProof(get, metadata=caller("courier", bo.courier_id))).content == content
 
     await bo.report(placed.job_id, "COMPLETED")
@@ -186,9 +181,9 @@ async def test_a_client_gets_a_copy_of_the_photos_and_can_erase_them(
     for role, person, files in (("client", name, {path: PNG}), ("courier", bo.courier_id, {})):
         with zipfile.ZipFile(io.BytesIO(await export_archive(transparency, role, person))) as archive:
             assert {one: archive.read(one) for one in archive.namelist() if one.startswith("proofs/")} == files
-    erase = transparency_pb.EraseMyDataRequest(request_id="e", person_id=name)
+    erase = pb.EraseMyDataRequest(request_id="e", person_id=name)
     await transparency.EraseMyData(erase, metadata=caller("client", name))
-    get = job_service_pb.GetProofRequest(job_id=placed.job_id)
+    get = pb.GetProofRequest(job_id=placed.job_id)
     for role, person in (("courier", bo.courier_id), ("operator", "olu")):
         await refused(jobs.GetProof(get, metadata=caller(role, person)), grpc.StatusCode.NOT_FOUND)
 
@@ -214,17 +209,17 @@ async def test_a_courier_who_hands_a_job_over_has_its_task_and_can_erase_their_o
     await cy.report(job_id, "COMPLETED")
 
     for courier, outcome in ((bo, "handed_over"), (cy, "completed")):
-        own = pay_pb.GetStatementRequest(worker_id=courier.courier_id)
+        own = pb.GetStatementRequest(worker_id=courier.courier_id)
         statement = await pay.GetStatement(own, metadata=caller("courier", courier.courier_id))
         tasks = [(task.outcome, task.earned_minor_units) for task in statement.tasks]
         assert tasks == [(outcome, statement.total.minor_units)]
 
     await intervene(operations, "END_SHIFT", bo.courier_id)
-    erase = transparency_pb.EraseMyDataRequest(request_id="e", person_id=bo.courier_id)
+    erase = pb.EraseMyDataRequest(request_id="e", person_id=bo.courier_id)
     await transparency.EraseMyData(erase, metadata=caller("courier", bo.courier_id))
-    first = job_service_pb.GetProofRequest(job_id=job_id, sha256=hashlib.sha256(PNG).hexdigest())
+    first = pb.GetProofRequest(job_id=job_id, sha256=hashlib.sha256(PNG).hexdigest())
     await refused(jobs.GetProof(first, metadata=olu), grpc.StatusCode.NOT_FOUND)
-    assert (await jobs.GetProof(job_service_pb.GetProofRequest(job_id=job_id), metadata=olu)).content == later.content
+    assert (await jobs.GetProof(pb.GetProofRequest(job_id=job_id), metadata=olu)).content == later.content
 
 
 async def test_a_vendor_follows_its_jobs_without_the_client_the_dropoff_and_the_prices(
@@ -236,28 +231,28 @@ async def test_a_vendor_follows_its_jobs_without_the_client_the_dropoff_and_the_
     placed = (await jobs.PlaceJob(place_request(name, island, **spec))).job
     await jobs.PlaceJob(place_request(name, (island[0] + 1, island[1]), 2))
 
-    (seen,) = (await jobs.ListJobs(job_service_pb.ListJobsRequest(vendor_id=f"{name}-shop"), metadata=shop)).jobs
+    (seen,) = (await jobs.ListJobs(pb.ListJobsRequest(vendor_id=f"{name}-shop"), metadata=shop)).jobs
     assert (seen.job_id, seen.stops[0].code) == (placed.job_id, placed.stops[0].code)
     assert (seen.stops[0].details, seen.items) == (CONTENT.pickup, CONTENT.items)
     for private in ("client_id", "fare", "pay", "surge", "promise_time"):
         assert placed.DESCRIPTOR.fields_by_name[private] not in [field for field, _ in seen.ListFields()]
-    assert [stop.purpose for stop in seen.stops] == [job_pb.STOP_PURPOSE_PICKUP]
+    assert [stop.purpose for stop in seen.stops] == [pb.STOP_PURPOSE_PICKUP]
 
-    get = job_service_pb.GetJobRequest(job_id=placed.job_id)
+    get = pb.GetJobRequest(job_id=placed.job_id)
     assert (await jobs.GetJob(get, metadata=shop)).job == seen
     for role, person in (("vendor", "eve"), ("vendor", name), ("client", f"{name}-shop")):
         await refused(jobs.GetJob(get, metadata=caller(role, person)), grpc.StatusCode.PERMISSION_DENIED)
 
-    watch = jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=placed.job_id), metadata=shop)
+    watch = jobs.WatchJob(pb.WatchJobRequest(job_id=placed.job_id), metadata=shop)
     await bo.online(island)
     await bo.accept((await bo.offer()).offer_id)
     async for update in watch:
         assert not update.job.client_id
-        if update.job.state == job_pb.JOB_STATE_ASSIGNED:
+        if update.job.state == pb.JOB_STATE_ASSIGNED:
             assert update.job.courier_id == bo.courier_id
             break
 
-    both = job_service_pb.ListJobsRequest(client_id=name, vendor_id=f"{name}-shop")
+    both = pb.ListJobsRequest(client_id=name, vendor_id=f"{name}-shop")
     text = await refused(jobs.ListJobs(both, metadata=shop), grpc.StatusCode.INVALID_ARGUMENT)
     assert "either client_id or vendor_id" in text
 
@@ -271,14 +266,12 @@ async def test_a_vendor_can_export_and_erase_its_data(jobs, transparency, connec
     (row,) = (await export(transparency, "vendor", f"{name}-shop"))["jobs"]
     assert row["vendor_id"] == f"{name}-shop"
     assert not {"client_id", "fare"} & row.keys()
-    erase = transparency_pb.EraseMyDataRequest(request_id="e", person_id=f"{name}-shop")
+    erase = pb.EraseMyDataRequest(request_id="e", person_id=f"{name}-shop")
     own = caller("vendor", f"{name}-shop")
     pseudonym = (await transparency.EraseMyData(erase, metadata=own)).pseudonym
     for step in ("PICKED_UP", "COMPLETED"):
         await bo.report(placed.job_id, step)
-    job = (await jobs.GetJob(job_service_pb.GetJobRequest(job_id=placed.job_id))).job
+    job = (await jobs.GetJob(pb.GetJobRequest(job_id=placed.job_id))).job
     assert (job.client_id, job.vendor_id, content_of(job)) == (name, pseudonym, CONTENT)
-    listed = await jobs.ListJobs(
-        job_service_pb.ListJobsRequest(vendor_id=pseudonym), metadata=caller("operator", "olu")
-    )
+    listed = await jobs.ListJobs(pb.ListJobsRequest(vendor_id=pseudonym), metadata=caller("operator", "olu"))
     assert [one.job_id for one in listed.jobs] == [placed.job_id]

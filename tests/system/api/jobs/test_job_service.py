@@ -10,8 +10,7 @@ import pytest
 from google.rpc import error_details_pb2
 from grpc_status import rpc_status
 
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import pb
 from tests.support.stream import place_request
 from tests.system.api.conftest import SPEED
 
@@ -29,10 +28,10 @@ def details(fault: grpc.aio.AioRpcError) -> dict[str, object]:
 
 async def test_a_placed_job_is_found_by_id_and_in_the_clients_list(jobs, name, island) -> None:
     job = (await jobs.PlaceJob(place_request(name, island))).job
-    assert job.state == job_pb.JOB_STATE_QUEUED
+    assert job.state == pb.JOB_STATE_QUEUED
     assert job.fare.total.minor_units == sum(line.minor_units for line in job.fare.lines)
-    assert (await jobs.GetJob(job_service_pb.GetJobRequest(job_id=job.job_id))).job.job_id == job.job_id
-    listed = (await jobs.ListJobs(job_service_pb.ListJobsRequest(client_id=name))).jobs
+    assert (await jobs.GetJob(pb.GetJobRequest(job_id=job.job_id))).job.job_id == job.job_id
+    listed = (await jobs.ListJobs(pb.ListJobsRequest(client_id=name))).jobs
     assert [entry.job_id for entry in listed] == [job.job_id]
 
 
@@ -48,22 +47,22 @@ async def test_a_repeated_request_returns_the_same_job_and_a_reused_id_is_refuse
 
 
 async def test_two_methods_may_use_the_same_request_id(jobs, name, island) -> None:
-    ask = job_service_pb.QuoteJobRequest(request_id="1", client_id=name, spec=place_request(name, island).spec)
+    ask = pb.QuoteJobRequest(request_id="1", client_id=name, spec=place_request(name, island).spec)
     quote = (await jobs.QuoteJob(ask)).quote
-    place = job_service_pb.PlaceJobRequest(request_id="1", client_id=name, quote_id=quote.quote_id)
-    cancel = job_service_pb.CancelJobRequest(request_id="1", client_id=name, job_id=quote.quote_id)
+    place = pb.PlaceJobRequest(request_id="1", client_id=name, quote_id=quote.quote_id)
+    cancel = pb.CancelJobRequest(request_id="1", client_id=name, job_id=quote.quote_id)
     assert place.SerializeToString() == cancel.SerializeToString()
-    assert (await jobs.PlaceJob(place)).job.state == job_pb.JOB_STATE_QUEUED
-    assert (await jobs.CancelJob(cancel)).job.state == job_pb.JOB_STATE_CANCELLED
-    assert (await jobs.CancelJob(cancel)).job.state == job_pb.JOB_STATE_CANCELLED
+    assert (await jobs.PlaceJob(place)).job.state == pb.JOB_STATE_QUEUED
+    assert (await jobs.CancelJob(cancel)).job.state == pb.JOB_STATE_CANCELLED
+    assert (await jobs.CancelJob(cancel)).job.state == pb.JOB_STATE_CANCELLED
 
 
 async def test_two_callers_may_use_the_same_request_id(jobs, name, island) -> None:
     """Both pairs of caller and request_id give the same text if joined by a character that ids can contain."""
     wanted = place_request(name, island).spec
     for sign in ":.@-_":
-        one = job_service_pb.PlaceJobRequest(request_id=f"b{sign}1", client_id=name, spec=wanted)
-        other = job_service_pb.PlaceJobRequest(request_id="1", client_id=f"{name}{sign}b", spec=wanted)
+        one = pb.PlaceJobRequest(request_id=f"b{sign}1", client_id=name, spec=wanted)
+        other = pb.PlaceJobRequest(request_id="1", client_id=f"{name}{sign}b", spec=wanted)
         placed = [(await jobs.PlaceJob(request)).job for request in (one, other)]
         assert [job.client_id for job in placed] == [one.client_id, other.client_id]
         assert placed[0].job_id != placed[1].job_id
@@ -71,9 +70,9 @@ async def test_two_callers_may_use_the_same_request_id(jobs, name, island) -> No
 
 async def test_a_job_is_placed_at_its_quoted_price(jobs, name, island) -> None:
     wanted = place_request(name, island).spec
-    ask = job_service_pb.QuoteJobRequest(request_id="q", client_id=name, spec=wanted)
+    ask = pb.QuoteJobRequest(request_id="q", client_id=name, spec=wanted)
     quote = (await jobs.QuoteJob(ask)).quote
-    taken = job_service_pb.PlaceJobRequest(request_id="p", client_id=name, quote_id=quote.quote_id)
+    taken = pb.PlaceJobRequest(request_id="p", client_id=name, quote_id=quote.quote_id)
     job = (await jobs.PlaceJob(taken)).job
     assert job.job_id == quote.quote_id
     assert job.fare == quote.fare
@@ -84,50 +83,49 @@ async def test_lists_have_pages_with_the_newest_jobs_first(jobs, name, island) -
     found = []
     token = ""
     while True:
-        page = await jobs.ListJobs(job_service_pb.ListJobsRequest(client_id=name, page_size=3, page_token=token))
+        page = await jobs.ListJobs(pb.ListJobsRequest(client_id=name, page_size=3, page_token=token))
         found += [job.job_id for job in page.jobs]
         token = page.next_page_token
         if not token:
             break
     assert found == placed[::-1]
-    nothing = job_service_pb.ListJobsRequest(client_id=name, states=[job_pb.JOB_STATE_COMPLETED])
+    nothing = pb.ListJobsRequest(client_id=name, states=[pb.JOB_STATE_COMPLETED])
     assert not (await jobs.ListJobs(nothing)).jobs
 
 
 async def test_a_scheduled_job_enters_the_queue_at_its_time(jobs, oversight, name, island) -> None:
-    from gig.v1 import oversight_service_pb2 as oversight_pb
 
-    now = (await oversight.GetMarket(oversight_pb.GetMarketRequest())).market.time
+    now = (await oversight.GetMarket(pb.GetMarketRequest())).market.time
     request = place_request(name, island)
     # The job enters the queue 600 s before its pickup. Until then, the test has 5 wall seconds to start watching.
     request.spec.pickup_after.FromSeconds(now.seconds + 600 + 5 * SPEED)
     job = (await jobs.PlaceJob(request)).job
-    assert job.state == job_pb.JOB_STATE_SCHEDULED
-    watch = jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=job.job_id), timeout=30)
+    assert job.state == pb.JOB_STATE_SCHEDULED
+    watch = jobs.WatchJob(pb.WatchJobRequest(job_id=job.job_id), timeout=30)
     states = []
     async for update in watch:
         states.append(update.job.state)
-        if update.job.state == job_pb.JOB_STATE_QUEUED:
+        if update.job.state == pb.JOB_STATE_QUEUED:
             break
-    assert states == [job_pb.JOB_STATE_SCHEDULED, job_pb.JOB_STATE_QUEUED]
+    assert states == [pb.JOB_STATE_SCHEDULED, pb.JOB_STATE_QUEUED]
 
 
 async def test_a_watch_shows_each_change_and_ends_with_the_job(jobs, name, island) -> None:
     job = (await jobs.PlaceJob(place_request(name, island))).job
-    watch = jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=job.job_id), timeout=30)
-    assert (await watch.read()).job.state == job_pb.JOB_STATE_QUEUED
-    cancel = job_service_pb.CancelJobRequest(request_id="c", client_id=name, job_id=job.job_id, reason="rain")
+    watch = jobs.WatchJob(pb.WatchJobRequest(job_id=job.job_id), timeout=30)
+    assert (await watch.read()).job.state == pb.JOB_STATE_QUEUED
+    cancel = pb.CancelJobRequest(request_id="c", client_id=name, job_id=job.job_id, reason="rain")
     assert (await jobs.CancelJob(cancel)).job.end_reason == "rain"
-    assert (await watch.read()).job.state == job_pb.JOB_STATE_CANCELLED
+    assert (await watch.read()).job.state == pb.JOB_STATE_CANCELLED
     assert await watch.read() is grpc.aio.EOF
-    assert (await jobs.CancelJob(cancel)).job.state == job_pb.JOB_STATE_CANCELLED
+    assert (await jobs.CancelJob(cancel)).job.state == pb.JOB_STATE_CANCELLED
 
 
 async def test_a_cancelled_job_cannot_be_cancelled_again(jobs, name, island) -> None:
     job = (await jobs.PlaceJob(place_request(name, island))).job
-    await jobs.CancelJob(job_service_pb.CancelJobRequest(request_id="c1", client_id=name, job_id=job.job_id))
+    await jobs.CancelJob(pb.CancelJobRequest(request_id="c1", client_id=name, job_id=job.job_id))
     with pytest.raises(grpc.aio.AioRpcError) as refused:
-        await jobs.CancelJob(job_service_pb.CancelJobRequest(request_id="c2", client_id=name, job_id=job.job_id))
+        await jobs.CancelJob(pb.CancelJobRequest(request_id="c2", client_id=name, job_id=job.job_id))
     assert refused.value.code() is grpc.StatusCode.FAILED_PRECONDITION
     assert details(refused.value)["ErrorInfo"].metadata["state"] == "cancelled"
 
@@ -139,13 +137,13 @@ async def test_repeating_a_call_after_its_deadline_places_no_second_job(jobs, na
         with contextlib.suppress(grpc.aio.AioRpcError):
             await jobs.PlaceJob(request, timeout=timeout)
         await jobs.PlaceJob(request)
-    listed = (await jobs.ListJobs(job_service_pb.ListJobsRequest(client_id=name))).jobs
+    listed = (await jobs.ListJobs(pb.ListJobsRequest(client_id=name))).jobs
     assert len(listed) == 6
 
 
 async def test_a_watch_ends_at_its_deadline(jobs, name, island) -> None:
     job = (await jobs.PlaceJob(place_request(name, island))).job
-    watch = jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=job.job_id), timeout=0.5)
+    watch = jobs.WatchJob(pb.WatchJobRequest(job_id=job.job_id), timeout=0.5)
     # On a slow machine, the deadline can pass before the first update.
     with pytest.raises(grpc.aio.AioRpcError) as late:
         _ = [update async for update in watch]
@@ -181,15 +179,15 @@ async def test_a_bad_field_is_named(jobs, name, island, change, field) -> None:
 
 async def test_unknown_jobs_and_tokens_are_refused(jobs, name) -> None:
     for call, request, code in (
-        (jobs.GetJob, job_service_pb.GetJobRequest(job_id="nope"), grpc.StatusCode.NOT_FOUND),
+        (jobs.GetJob, pb.GetJobRequest(job_id="nope"), grpc.StatusCode.NOT_FOUND),
         (
             jobs.ListJobs,
-            job_service_pb.ListJobsRequest(client_id=name, page_token="??"),
+            pb.ListJobsRequest(client_id=name, page_token="??"),
             grpc.StatusCode.INVALID_ARGUMENT,
         ),
         (
             jobs.ListJobs,
-            job_service_pb.ListJobsRequest(client_id=name, page_size=501),
+            pb.ListJobsRequest(client_id=name, page_size=501),
             grpc.StatusCode.INVALID_ARGUMENT,
         ),
     ):
@@ -197,5 +195,5 @@ async def test_unknown_jobs_and_tokens_are_refused(jobs, name) -> None:
             await call(request)
         assert refused.value.code() is code
     with pytest.raises(grpc.aio.AioRpcError) as refused:
-        await jobs.WatchJob(job_service_pb.WatchJobRequest(job_id="nope")).read()
+        await jobs.WatchJob(pb.WatchJobRequest(job_id="nope")).read()
     assert refused.value.code() is grpc.StatusCode.NOT_FOUND

@@ -7,20 +7,16 @@ from typing import Any
 import grpc
 
 from dispatcher.core.times import SECOND, duration, duration_us, timestamp, timestamp_us
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from tests.support.interventions import move_stop
 from tests.support.kit import place_at, stop
 from tests.support.steps import export, refused
 from tests.support.stream import CourierClient, place_request
 
-ONE, TWO, THREE = (types_pb.Load(parcels=count) for count in (1, 2, 3))
-SERVED = job_pb.STOP_STATE_SERVED
-FAILED = job_pb.STOP_STATE_FAILED
-REMOVED = job_pb.STOP_STATE_REMOVED
+ONE, TWO, THREE = (pb.Load(parcels=count) for count in (1, 2, 3))
+SERVED = pb.STOP_STATE_SERVED
+FAILED = pb.STOP_STATE_FAILED
+REMOVED = pb.STOP_STATE_REMOVED
 Place = tuple[float, float]
 
 
@@ -29,7 +25,7 @@ def beside(island: Place, number: int) -> Place:
     return island[0] + 0.002 * number, island[1] + 0.002 * number
 
 
-async def picked_up(jobs, courier: CourierClient, request: job_service_pb.PlaceJobRequest) -> job_pb.Job:
+async def picked_up(jobs, courier: CourierClient, request: pb.PlaceJobRequest) -> pb.Job:
     """Place a job and let the courier accept it and pick it up."""
     placed = (await jobs.PlaceJob(request)).job
     await courier.accept((await courier.offer()).offer_id)
@@ -40,11 +36,11 @@ async def picked_up(jobs, courier: CourierClient, request: job_service_pb.PlaceJ
 
 async def report(courier: CourierClient, job_id: str, stop_id: int, step: str, **more: Any) -> None:
     """Report a step at a stop."""
-    await courier.done(progress=courier_pb.Progress(job_id=job_id, stop=stop_id, step=f"PROGRESS_STEP_{step}", **more))
+    await courier.done(progress=pb.Progress(job_id=job_id, stop=stop_id, step=f"PROGRESS_STEP_{step}", **more))
 
 
-async def job_of(jobs, job_id: str) -> job_pb.Job:
-    return (await jobs.GetJob(job_service_pb.GetJobRequest(job_id=job_id))).job
+async def job_of(jobs, job_id: str) -> pb.Job:
+    return (await jobs.GetJob(pb.GetJobRequest(job_id=job_id))).job
 
 
 async def test_a_delivery_with_three_doors_goes_on_when_nobody_opens_at_one(
@@ -54,20 +50,18 @@ async def test_a_delivery_with_three_doors_goes_on_when_nobody_opens_at_one(
     bo = connect(f"{name}-bo")
     await bo.online(island)
     doors = [stop(beside(island, number), unloaded=ONE) for number in (1, 2)]
-    placed = await picked_up(
-        jobs, bo, place_request(name, island, kind=types_pb.JOB_KIND_DELIVERY, load=THREE, stops=doors)
-    )
+    placed = await picked_up(jobs, bo, place_request(name, island, kind=pb.JOB_KIND_DELIVERY, load=THREE, stops=doors))
     await report(bo, placed.job_id, 1, "FAILED", reason="nobody at home")
     await report(bo, placed.job_id, 2, "COMPLETED")
     await bo.report(placed.job_id, "COMPLETED")
     await bo.report(placed.job_id, "COMPLETED")  # the first door's parcel returns
     done = await job_of(jobs, placed.job_id)
-    assert done.outcome == job_pb.JOB_OUTCOME_RETURNED
+    assert done.outcome == pb.JOB_OUTCOME_RETURNED
     assert [(one.state, one.reason) for one in done.stops[1:3]] == [(FAILED, "nobody at home"), (SERVED, "")]
     # The courier has made the whole trip, and the records say so. Positions do not show it, so some pay is held.
     assert done.money.pay_minor_units + done.money.held_minor_units == done.pay.total.minor_units
     assert done.pay.total.minor_units > placed.pay.total.minor_units
-    statement = await pay.GetStatement(pay_pb.GetStatementRequest(worker_id=bo.courier_id))
+    statement = await pay.GetStatement(pb.GetStatementRequest(worker_id=bo.courier_id))
     assert [task.trip_distance_metres for task in statement.tasks] == [done.trip_distance_metres]
     (row,) = (await export(transparency, "client", name))["jobs"]
     assert len(row["stops"]) == 5
@@ -80,7 +74,7 @@ async def test_a_corrected_address_keeps_the_code_cash_and_contact_after_nobody_
     bo = connect(f"{name}-bo")
     await bo.online(island)
     order = {"proof": "PROOF_KIND_CODE", "collect_minor_units": 900, "content": {"dropoff": {"contact_name": "Ann"}}}
-    placed = await picked_up(jobs, bo, place_request(name, island, kind=types_pb.JOB_KIND_DELIVERY, **order))
+    placed = await picked_up(jobs, bo, place_request(name, island, kind=pb.JOB_KIND_DELIVERY, **order))
     door = placed.stops[-1]
     right_place = place_at(beside(island, 3))
     await report(bo, placed.job_id, door.stop_id, "FAILED", nobody_there=True)
@@ -90,7 +84,7 @@ async def test_a_corrected_address_keeps_the_code_cash_and_contact_after_nobody_
     assert (again.code, again.collect_minor_units) == (door.code, 900)
     await report(bo, placed.job_id, again.stop_id, "COMPLETED", code=door.code)
     done = await job_of(jobs, placed.job_id)
-    assert done.outcome == job_pb.JOB_OUTCOME_DELIVERED
+    assert done.outcome == pb.JOB_OUTCOME_DELIVERED
     assert [one.state for one in done.stops] == [SERVED, FAILED, REMOVED, SERVED]
 
 
@@ -123,7 +117,7 @@ async def test_a_stop_is_served_within_its_window(jobs, couriers, connect, name,
     )
     soon = timestamp(now + 540 * SECOND)  # without it, the pickup would be due in hours
     placed = await picked_up(jobs, bo, place_request(name, island, pickup_after=soon, stops=[window]))
-    plan = (await couriers.GetCourier(courier_pb.GetCourierRequest(courier_id=bo.courier_id))).courier.plan
+    plan = (await couriers.GetCourier(pb.GetCourierRequest(courier_id=bo.courier_id))).courier.plan
     assert timestamp_us(plan[0].expected_time) == opens
     assert timestamp_us(plan[1].expected_time) >= opens + 600 * SECOND
     assert duration_us(placed.trip_duration) >= 600 * SECOND
@@ -137,9 +131,7 @@ async def test_several_parcels_at_one_door_are_one_step(jobs, couriers, connect,
     bo = connect(f"{name}-bo")
     await bo.online(island)
     door = stop(beside(island, 1), unloaded=TWO)
-    placed = await picked_up(
-        jobs, bo, place_request(name, island, kind=types_pb.JOB_KIND_DELIVERY, load=THREE, stops=[door])
-    )
+    placed = await picked_up(jobs, bo, place_request(name, island, kind=pb.JOB_KIND_DELIVERY, load=THREE, stops=[door]))
     await report(bo, placed.job_id, 1, "COMPLETED")
-    plan = (await couriers.GetCourier(courier_pb.GetCourierRequest(courier_id=bo.courier_id))).courier.plan
-    assert [one.purpose for one in plan] == [job_pb.STOP_PURPOSE_DROPOFF]
+    plan = (await couriers.GetCourier(pb.GetCourierRequest(courier_id=bo.courier_id))).courier.plan
+    assert [one.purpose for one in plan] == [pb.STOP_PURPOSE_DROPOFF]

@@ -6,8 +6,7 @@ import asyncio
 
 import grpc
 
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
 from tests.support.signing import caller, signed_channel
 from tests.support.stream import go_online, place_request
@@ -15,10 +14,10 @@ from tests.system.api.limits.test_rate_limits import retry_s
 
 
 async def test_a_caller_with_many_expensive_calls_blocks_nobody(server, jobs, couriers, name) -> None:
-    on = courier_pb.GoOnlineRequest(request_id="on", courier_id=name, online=go_online((-60.0, 60.0)))
+    on = pb.GoOnlineRequest(request_id="on", courier_id=name, online=go_online((-60.0, 60.0)))
     await couriers.GoOnline(on)
     job_id = (await jobs.PlaceJob(place_request(name, (-62.0, 60.0)))).job.job_id
-    request = transparency_pb.ExplainNoOfferRequest(courier_id=name, job_id=job_id)
+    request = pb.ExplainNoOfferRequest(courier_id=name, job_id=job_id)
     metadata = caller("courier", name)
 
     async with signed_channel(server.target) as channel:
@@ -38,7 +37,7 @@ async def test_a_caller_with_many_expensive_calls_blocks_nobody(server, jobs, co
 
         # While the first one runs and the second one waits:
         await jobs.PlaceJob(place_request(name, (-62.0, 60.0), 2))
-        await couriers.GoOffline(courier_pb.GoOfflineRequest(request_id="off", courier_id=name))
+        await couriers.GoOffline(pb.GoOfflineRequest(request_id="off", courier_id=name))
         for call in asked:
             call.cancel()
 

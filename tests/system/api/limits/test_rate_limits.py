@@ -12,10 +12,9 @@ import grpc
 import pytest
 from google.rpc import error_details_pb2, status_pb2
 
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
-from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
+from gig.v1 import pb
 from load_tests.load_generator.processes.server import ServerProcess
 from services.calls.errors import DETAILS_KEY
 from services.cli.stored_log import open_stored_log
@@ -82,14 +81,14 @@ async def counted(server: ServerProcess, limit: str) -> float:
 
 async def test_a_caller_beyond_the_limit_gets_a_time_to_retry_and_others_are_served(small, channel) -> None:
     jobs = job_rpc.JobServiceStub(channel)
-    request = job_service_pb.ListJobsRequest(client_id="eve")
+    request = pb.ListJobsRequest(client_id="eve")
     results = await asyncio.gather(*(jobs.ListJobs(request) for _ in range(40)), return_exceptions=True)
     refused = [one for one in results if isinstance(one, grpc.aio.AioRpcError)]
     assert 1 <= len(refused) <= 20  # the calls of five seconds may come at once
     for fault in refused:
         assert fault.code() is grpc.StatusCode.RESOURCE_EXHAUSTED
         assert 0 < retry_s(fault.trailing_metadata()) <= 1
-    assert (await jobs.ListJobs(job_service_pb.ListJobsRequest(client_id="ann"))).jobs == []
+    assert (await jobs.ListJobs(pb.ListJobsRequest(client_id="ann"))).jobs == []
     assert await counted(small, "calls") >= len(refused)
 
 
@@ -97,9 +96,9 @@ async def test_a_long_page_of_a_list_costs_several_calls(channel) -> None:
     jobs = job_rpc.JobServiceStub(channel)
 
     async def accepted(client_id: str, page_size: int) -> int:
-        request = job_service_pb.ListJobsRequest(client_id=client_id, page_size=page_size)
+        request = pb.ListJobsRequest(client_id=client_id, page_size=page_size)
         results = await asyncio.gather(*(jobs.ListJobs(request) for _ in range(12)), return_exceptions=True)
-        return sum(isinstance(one, job_service_pb.ListJobsResponse) for one in results)
+        return sum(isinstance(one, pb.ListJobsResponse) for one in results)
 
     assert await accepted("short-pages", 50) == 12
     assert 1 <= await accepted("long-pages", 500) < 12
@@ -109,14 +108,14 @@ async def test_refused_calls_take_no_capacity_from_others(small) -> None:
     before = await counted(small, "capacity")
     async with grpc.aio.insecure_channel(small.target) as channel:
         asked = job_rpc.JobServiceStub(channel).ListJobs
-        request = job_service_pb.ListJobsRequest(client_id="gus")
+        request = pb.ListJobsRequest(client_id="gus")
         gus = small.wallet.client("gus")
         nobody = [asked(request, metadata=(("authorization", "Bearer x"),)) for _ in range(200)]
         greedy = [asked(request, metadata=gus) for _ in range(200)]
         codes = [await call.code() for call in (*nobody, *greedy)]
         assert set(codes[:200]) == {grpc.StatusCode.UNAUTHENTICATED}
         assert codes[200:].count(grpc.StatusCode.RESOURCE_EXHAUSTED) > 150
-        hal = asked(job_service_pb.ListJobsRequest(client_id="hal"), metadata=small.wallet.client("hal"))
+        hal = asked(pb.ListJobsRequest(client_id="hal"), metadata=small.wallet.client("hal"))
         assert await hal.code() is grpc.StatusCode.OK
         assert await counted(small, "capacity") == before
 
@@ -124,19 +123,19 @@ async def test_refused_calls_take_no_capacity_from_others(small) -> None:
 async def test_location_batches_beyond_the_limit_are_refused_and_the_shift_goes_on(small, channel) -> None:
     bo = CourierClient(courier_rpc.CourierServiceStub(channel), "bo", small.wallet)
     await bo.online(HERE)
-    batch = courier_pb.LocationBatch(latitudes=[1.0] * 500, longitudes=[1.0] * 500)
+    batch = pb.LocationBatch(latitudes=[1.0] * 500, longitudes=[1.0] * 500)
     for _ in range(2):  # the positions of a minute
         await bo.done(locations=batch)
     status = await bo.refused(locations=batch)
     assert status.code == grpc.StatusCode.RESOURCE_EXHAUSTED.value[0]
     info = error_details_pb2.RetryInfo()
     assert any(detail.Unpack(info) and info.retry_delay.ToNanoseconds() > 0 for detail in status.details)
-    await bo.done(go_offline=courier_pb.GoOffline(reason="home"))
+    await bo.done(go_offline=pb.GoOffline(reason="home"))
     bo.cut()
     # The unary method shares the limit with the stream.
     couriers = courier_rpc.CourierServiceStub(channel)
-    await couriers.GoOnline(courier_pb.GoOnlineRequest(request_id="on", courier_id="bo", online=go_online(HERE)))
-    report = courier_pb.ReportLocationsRequest(courier_id="bo", locations=batch)
+    await couriers.GoOnline(pb.GoOnlineRequest(request_id="on", courier_id="bo", online=go_online(HERE)))
+    report = pb.ReportLocationsRequest(courier_id="bo", locations=batch)
     assert await exhausted(couriers.ReportLocations(report)) > 0
 
 
@@ -146,10 +145,10 @@ async def test_repeated_and_malformed_messages_of_a_stream_count_as_calls(small,
     raw = channel.stream_stream("/gig.v1.CourierService/Connect")
 
     for again in (
-        courier_pb.ConnectRequest(number=1, go_offline=courier_pb.GoOffline()),  # handled already
-        courier_pb.ConnectRequest(number=0, go_offline=courier_pb.GoOffline()),
-        courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id="cy")),
-        courier_pb.ConnectRequest(number=1, locations=courier_pb.LocationBatch()),
+        pb.ConnectRequest(number=1, go_offline=pb.GoOffline()),  # handled already
+        pb.ConnectRequest(number=0, go_offline=pb.GoOffline()),
+        pb.ConnectRequest(hello=pb.Hello(courier_id="cy")),
+        pb.ConnectRequest(number=1, locations=pb.LocationBatch()),
     ):
         for _ in range(9):
             await cy.call.write(again)
@@ -158,15 +157,15 @@ async def test_repeated_and_malformed_messages_of_a_stream_count_as_calls(small,
     assert {one.WhichOneof("message") for one in answers} == {"ack", "refusal"}
     before = await counted(small, "messages")
     assert before > 0  # more calls than five seconds allow: the server reads the rest later
-    await cy.done(go_offline=courier_pb.GoOffline(reason="home"))
+    await cy.done(go_offline=pb.GoOffline(reason="home"))
     cy.cut()
 
     # Malformed bytes.
     call = raw(metadata=small.wallet.courier("dee"))
-    await call.write(courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id="dee")).SerializeToString())
+    await call.write(pb.ConnectRequest(hello=pb.Hello(courier_id="dee")).SerializeToString())
     for _ in range(36):
         await call.write(b"\xff\xff")
-    refusals = [courier_pb.ConnectResponse.FromString(await call.read()) for _ in range(37)]
+    refusals = [pb.ConnectResponse.FromString(await call.read()) for _ in range(37)]
     assert [one.WhichOneof("message") for one in refusals] == ["welcome", *["refusal"] * 36]
     assert await counted(small, "messages") > before
     call.cancel()
@@ -175,12 +174,12 @@ async def test_repeated_and_malformed_messages_of_a_stream_count_as_calls(small,
 async def test_an_empty_location_batch_costs_as_much_as_one_position(small, channel) -> None:
     fay = CourierClient(courier_rpc.CourierServiceStub(channel), "fay", small.wallet)
     await fay.online(HERE)
-    batch = courier_pb.LocationBatch(latitudes=[1.0] * 600, longitudes=[1.0] * 600)
+    batch = pb.LocationBatch(latitudes=[1.0] * 600, longitudes=[1.0] * 600)
     for _ in range(2):  # the positions of a minute
         await fay.done(locations=batch)
     before = await counted(small, "pings")
     for _ in range(100):  # the limit grows by 20 positions a second
-        await fay.send(locations=courier_pb.LocationBatch())
+        await fay.send(locations=pb.LocationBatch())
     await fay.until(lambda answer: answer.refusal.status.code == RESOURCE_EXHAUSTED)
     assert await counted(small, "pings") > before
     fay.cut()
@@ -189,7 +188,7 @@ async def test_an_empty_location_batch_costs_as_much_as_one_position(small, chan
 async def test_open_streams_are_limited_by_caller_and_in_total(small, channel) -> None:
     jobs = job_rpc.JobServiceStub(channel)
     job_id = (await jobs.PlaceJob(place_request("cleo", HERE))).job.job_id
-    watch = job_service_pb.WatchJobRequest(job_id=job_id)
+    watch = pb.WatchJobRequest(job_id=job_id)
     cleo = small.wallet.client("cleo")
 
     held = [jobs.WatchJob(watch, metadata=cleo) for _ in range(2)]
@@ -230,7 +229,7 @@ async def test_open_watches_take_no_place_from_calls(postgres) -> None:
     ):
         jobs = job_rpc.JobServiceStub(channel)
         job_id = (await jobs.PlaceJob(place_request("ann", HERE))).job.job_id
-        watches = [jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=job_id)) for _ in range(5)]
+        watches = [jobs.WatchJob(pb.WatchJobRequest(job_id=job_id)) for _ in range(5)]
         for watch in watches:
             assert (await watch.read()).job.job_id == job_id
         assert (await jobs.PlaceJob(place_request("ann", HERE, 2))).job.job_id != job_id
@@ -262,7 +261,7 @@ async def test_an_overloaded_server_refuses_new_work_and_finishes_work_in_progre
         assert len(refused) > 20
         assert len({round(retry_s(fault.trailing_metadata()), 1) for fault in refused}) > 3  # not all at once
         cancels = (
-            job_service_pb.CancelJobRequest(request_id="c", client_id=f"c{number}", job_id=job_id)
+            pb.CancelJobRequest(request_id="c", client_id=f"c{number}", job_id=job_id)
             for number, job_id in enumerate(ids)
         )
         await asyncio.gather(*(jobs.CancelJob(cancel) for cancel in cancels))

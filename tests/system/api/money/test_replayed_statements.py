@@ -7,8 +7,8 @@ import asyncio
 from dispatcher import policy
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.log.store import LogStore
-from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import pay_service_pb2_grpc as rpc
+from gig.v1 import pb
 from load_tests.simulation.instances.mdrp import MdrpSimulation, apply_instance_rules
 from load_tests.traces.mdrp import read_instance
 from tests.support.data import require_data
@@ -35,7 +35,7 @@ async def test_a_replayed_day_gives_everyone_the_statement_of_the_ledger(postgre
         pay = rpc.PayServiceStub(channel)
         found = {}
         for worker in ledger.workers:
-            request = pay_pb.GetStatementRequest(worker_id=worker)
+            request = pb.GetStatementRequest(worker_id=worker)
             statement = await pay.GetStatement(request, metadata=caller("courier", worker))
             found[worker] = statement.total.minor_units
             assert statement.total.minor_units == sum(line.minor_units for line in statement.lines)

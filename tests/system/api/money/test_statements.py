@@ -11,19 +11,15 @@ from typer.testing import CliRunner
 
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.log.files import read_log
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import pb
 from services.cli.main import app
 from tests.support.signing import caller
 from tests.support.steps import refused, serve
 from tests.support.stream import place_request
 
 
-async def statement(pay, worker: str, **more: object) -> pay_pb.GetStatementResponse:
-    request = pay_pb.GetStatementRequest(worker_id=worker, **more)
+async def statement(pay, worker: str, **more: object) -> pb.GetStatementResponse:
+    request = pb.GetStatementRequest(worker_id=worker, **more)
     return await pay.GetStatement(request, metadata=caller("courier", worker))
 
 
@@ -32,7 +28,7 @@ async def test_a_statement_lists_tasks_lines_hours_and_hourly_earnings(jobs, pay
     await bo.online(island)
     first = await serve(jobs, bo, f"{name}-1", island)
     second = await serve(jobs, bo, f"{name}-2", island)
-    await bo.done(go_offline=courier_pb.GoOffline())
+    await bo.done(go_offline=pb.GoOffline())
 
     found = await statement(pay, bo.courier_id)
     assert [task.job_id for task in found.tasks] == [first.job_id, second.job_id]
@@ -62,10 +58,10 @@ async def test_a_day_a_week_and_a_job_are_parts_of_the_same_ledger(jobs, pay, ov
     job = await serve(jobs, bo, name, island)
     whole = await statement(pay, bo.courier_id)
 
-    now = (await oversight.GetMarket(oversight_pb.GetMarketRequest())).market.time.ToDatetime(UTC)
+    now = (await oversight.GetMarket(pb.GetMarketRequest())).market.time.ToDatetime(UTC)
     days = [(now - timedelta(days=back)).strftime("%Y-%m-%d") for back in (1, 0)]
     parts = [
-        await statement(pay, bo.courier_id, period=pay_pb.CalendarPeriod(length=pay_pb.PERIOD_LENGTH_DAY, date=day))
+        await statement(pay, bo.courier_id, period=pb.CalendarPeriod(length=pb.PERIOD_LENGTH_DAY, date=day))
         for day in days
     ]
     assert sum(part.total.minor_units for part in parts) == whole.total.minor_units
@@ -77,14 +73,14 @@ async def test_a_day_a_week_and_a_job_are_parts_of_the_same_ledger(jobs, pay, ov
     assert one.waiting.ToMicroseconds() == 0
     assert one.per_engaged_hour == one.per_online_hour
 
-    week = pay_pb.CalendarPeriod(length=pay_pb.PERIOD_LENGTH_WEEK, date="2025-03-12", time_zone="America/New_York")
+    week = pb.CalendarPeriod(length=pb.PERIOD_LENGTH_WEEK, date="2025-03-12", time_zone="America/New_York")
     past = await statement(pay, bo.courier_id, period=week)
     # The week in which summer time begins has one hour less.
     start = past.start_time.ToDatetime(UTC)
     end = past.end_time.ToDatetime(UTC)
     assert (start, end) == (datetime(2025, 3, 10, 4, tzinfo=UTC), datetime(2025, 3, 17, 4, tzinfo=UTC))
 
-    month = pay_pb.CalendarPeriod(length=pay_pb.PERIOD_LENGTH_MONTH, date="2025-03-12", time_zone="America/New_York")
+    month = pb.CalendarPeriod(length=pb.PERIOD_LENGTH_MONTH, date="2025-03-12", time_zone="America/New_York")
     march = await statement(pay, bo.courier_id, period=month)
     bounds = march.start_time.ToDatetime(UTC), march.end_time.ToDatetime(UTC)
     assert bounds == (datetime(2025, 3, 1, 5, tzinfo=UTC), datetime(2025, 4, 1, 4, tzinfo=UTC))
@@ -92,7 +88,7 @@ async def test_a_day_a_week_and_a_job_are_parts_of_the_same_ledger(jobs, pay, ov
     earlier = await statement(
         pay,
         bo.courier_id,
-        period=pay_pb.CalendarPeriod(length=pay_pb.PERIOD_LENGTH_WEEK, date="2025-03-09", time_zone="America/New_York"),
+        period=pb.CalendarPeriod(length=pb.PERIOD_LENGTH_WEEK, date="2025-03-09", time_zone="America/New_York"),
     )
     length = earlier.end_time.ToDatetime(UTC) - earlier.start_time.ToDatetime(UTC)
     assert length == timedelta(days=7) - timedelta(hours=1)
@@ -102,10 +98,10 @@ async def test_a_day_a_week_and_a_job_are_parts_of_the_same_ledger(jobs, pay, ov
 @pytest.mark.parametrize(
     ("field", "more"),
     [
-        ("period.date", {"period": pay_pb.CalendarPeriod(length=1, date="2026-02-30")}),
-        ("period.date", {"period": pay_pb.CalendarPeriod(length=1, date="26-2-3")}),
+        ("period.date", {"period": pb.CalendarPeriod(length=1, date="2026-02-30")}),
+        ("period.date", {"period": pb.CalendarPeriod(length=1, date="26-2-3")}),
         *(
-            ("period.time_zone", {"period": pay_pb.CalendarPeriod(length=1, date="2026-02-03", time_zone=zone)})
+            ("period.time_zone", {"period": pb.CalendarPeriod(length=1, date="2026-02-03", time_zone=zone)})
             for zone in (
                 "Mars/Olympus",
                 "../etc/passwd",
@@ -124,7 +120,7 @@ async def test_a_day_a_week_and_a_job_are_parts_of_the_same_ledger(jobs, pay, ov
                 " UTC",
             )
         ),
-        ("period.length", {"period": pay_pb.CalendarPeriod(date="2026-02-03")}),
+        ("period.length", {"period": pb.CalendarPeriod(date="2026-02-03")}),
     ],
 )
 async def test_an_invalid_period_is_refused_with_the_name_of_its_field(pay, name, field, more) -> None:
@@ -135,14 +131,14 @@ async def test_the_courier_gets_the_whole_tip_on_a_separate_line(jobs, pay, conn
     bo = connect(f"{name}-bo")
     await bo.online(island)
     job = await serve(jobs, bo, name, island)
-    tip = pay_pb.AddTipRequest(request_id="tip", client_id=name, job_id=job.job_id, minor_units=250)
+    tip = pb.AddTipRequest(request_id="tip", client_id=name, job_id=job.job_id, minor_units=250)
     answer = await pay.AddTip(tip, metadata=caller("client", name))
     assert await pay.AddTip(tip, metadata=caller("client", name)) == answer
-    assert (answer.line.kind, answer.line.minor_units) == (types_pb.PRICE_LINE_KIND_TIP, 250)
+    assert (answer.line.kind, answer.line.minor_units) == (pb.PRICE_LINE_KIND_TIP, 250)
     assert answer.job.money.tip_minor_units == 250
     found = await statement(pay, bo.courier_id)
     assert (found.tips.minor_units, found.total.minor_units) == (250, job.pay.total.minor_units + 250)
-    kept = (await jobs.GetJob(job_service_pb.GetJobRequest(job_id=job.job_id))).job
+    kept = (await jobs.GetJob(pb.GetJobRequest(job_id=job.job_id))).job
     assert kept.money.tip_minor_units == 250
     tip.request_id = "zero"
     tip.minor_units = 0
@@ -155,7 +151,7 @@ async def test_statements_sum_to_the_ledger_for_everyone_who_ever_worked_here(
     bo = connect(f"{name}-bo")
     await bo.online(island)
     job = await serve(jobs, bo, name, island)
-    tip = pay_pb.AddTipRequest(request_id="tip", client_id=name, job_id=job.job_id, minor_units=120)
+    tip = pb.AddTipRequest(request_id="tip", client_id=name, job_id=job.job_id, minor_units=120)
     await pay.AddTip(tip, metadata=caller("client", name))
 
     out = tmp_path / "day.log"
@@ -171,7 +167,7 @@ async def test_statements_sum_to_the_ledger_for_everyone_who_ever_worked_here(
     until = events[-1].time
     until.nanos += 1000
     for worker, amount in ledger.workers.items():
-        request = pay_pb.GetStatementRequest(worker_id=worker, end_time=until)
+        request = pb.GetStatementRequest(worker_id=worker, end_time=until)
         found = await pay.GetStatement(request, metadata=caller("operator", "olu"))
         assert (
             found.total.minor_units
@@ -200,7 +196,7 @@ async def test_an_offer_shows_everything_before_it_is_accepted(jobs, connect, na
 
 async def test_a_quote_has_its_price_lines_and_its_expiry(jobs, name, island) -> None:
     spec = place_request(name, island).spec
-    quote = (await jobs.QuoteJob(job_service_pb.QuoteJobRequest(request_id="q", client_id=name, spec=spec))).quote
+    quote = (await jobs.QuoteJob(pb.QuoteJobRequest(request_id="q", client_id=name, spec=spec))).quote
     assert quote.fare.total.minor_units == sum(line.minor_units for line in quote.fare.lines)
     assert quote.HasField("expire_time")
     assert quote.waiting.per_minute == 40

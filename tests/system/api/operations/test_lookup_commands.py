@@ -7,7 +7,7 @@ import json
 
 from typer.testing import CliRunner, Result
 
-from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import pb
 from services.cli.main import app
 from tests.support.stream import place_request
 from tests.system.api.operations.test_policy_commands import at
@@ -24,7 +24,7 @@ async def test_a_job_and_its_courier_are_found_with_their_histories(server, jobs
     job = (await jobs.PlaceJob(place_request(name, island))).job
     job_id = job.job_id
     offer_id = (await bo.offer()).offer_id
-    await bo.done(answer=courier_pb.OfferAnswer(offer_id=offer_id, answer=courier_pb.ANSWER_DECLINE, reason="a flat"))
+    await bo.done(answer=pb.OfferAnswer(offer_id=offer_id, answer=pb.ANSWER_DECLINE, reason="a flat"))
     options = (*at(server), "--operator", "olu")
     assert f"#{job.number} " in (await run_gig("job", "list", *options, "--client", name)).stdout
     found = json.loads((await run_gig("job", "list", job_id, *options, "--json")).stdout)

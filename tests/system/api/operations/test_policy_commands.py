@@ -13,7 +13,7 @@ from typer.testing import CliRunner, Result
 
 from dispatcher.log.store import open_pool
 from gig.client import AsyncOperatorClient, Server
-from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pb
 from load_tests.load_generator.processes.server import ServerProcess
 from services.cli.main import app
 from tests.support.previews import FLAT, store_rides
@@ -33,7 +33,7 @@ def at(server: ServerProcess) -> tuple[str, ...]:
 
 async def test_the_policy_in_force_is_shown_as_a_document(server, oversight) -> None:
     outcome = await run("show", *at(server), "--markdown")
-    version = (await oversight.GetPolicy(oversight_pb.GetPolicyRequest())).policy.version
+    version = (await oversight.GetPolicy(pb.GetPolicyRequest())).policy.version
     assert f"version {version}" in outcome.stdout
     assert "| `offers.time_to_answer` | 2 min 30 s |" in outcome.stdout
     as_json = json.loads((await run("show", *at(server), "--json")).stdout)
@@ -48,7 +48,7 @@ async def test_a_policy_is_compared_with_the_one_in_force(server) -> None:
 
 
 async def test_a_policy_is_published_with_notice_and_announced_until_then(server, oversight) -> None:
-    before = (await oversight.GetPolicy(oversight_pb.GetPolicyRequest())).policy
+    before = (await oversight.GetPolicy(pb.GetPolicyRequest())).policy
 
     dry = await run(
         "publish",
@@ -78,7 +78,7 @@ async def test_a_policy_is_published_with_notice_and_announced_until_then(server
     assert published.exit_code == 0, published.stderr
     assert "takes effect at" in published.stdout
 
-    now = await oversight.GetPolicy(oversight_pb.GetPolicyRequest())
+    now = await oversight.GetPolicy(pb.GetPolicyRequest())
     assert now.policy.version == before.version
     assert (now.announced.policy.name, now.announced.operator_id) == ("colorado", "olu")
     assert now.announced.effective_time.ToMicroseconds() > now.announced.announce_time.ToMicroseconds()
@@ -219,7 +219,7 @@ async def test_an_update_publishes_nothing_if_both_sides_have_changed_a_paramete
             if path != "same":
                 file = file.rename(tmp_path / "moved.toml")
             if path == "moved, history not indexed":
-                await desk.call(oversight_pb.ComparePolicyRequest(file_id="any"))  # waits for the projections
+                await desk.call(pb.ComparePolicyRequest(file_id="any"))  # waits for the projections
                 async with await open_pool(server.settings.database_url, size=1) as pool:
                     await pool.execute("DELETE FROM job_history")
 

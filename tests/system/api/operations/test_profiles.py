@@ -8,13 +8,8 @@ import aiohttp
 import grpc
 import pytest
 
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import operations_lists_pb2 as lists_pb
-from gig.v1 import people_service_pb2 as people_pb
+from gig.v1 import pb
 from gig.v1 import people_service_pb2_grpc as rpc
-from gig.v1 import transparency_service_pb2 as transparency_pb
 from tests.support.kit import place_at
 from tests.support.signing import WALLET, caller
 from tests.support.steps import export, refused, serve
@@ -25,7 +20,7 @@ from tests.system.api.operations.test_policy_commands import at
 SHOP = "+33 1 99 00 11 11"
 BO = "+33 6 39 98 22 22"
 DOOR = "+33 6 39 98 33 33"
-CONTENT = job_pb.JobContent(dropoff=job_pb.StopDetails(contact_name="Ms Quill", phone=DOOR))
+CONTENT = pb.JobContent(dropoff=pb.StopDetails(contact_name="Ms Quill", phone=DOOR))
 
 
 @pytest.fixture
@@ -33,20 +28,20 @@ def people(channel: grpc.aio.Channel) -> rpc.PeopleServiceStub:
     return rpc.PeopleServiceStub(channel)
 
 
-async def set_profile(people, person_id: str, by: str = "operator", **fields) -> people_pb.Profile:
-    request = people_pb.SetProfileRequest(request_id=f"{person_id}-{'-'.join(fields)}", person_id=person_id, **fields)
+async def set_profile(people, person_id: str, by: str = "operator", **fields) -> pb.Profile:
+    request = pb.SetProfileRequest(request_id=f"{person_id}-{'-'.join(fields)}", person_id=person_id, **fields)
     return (await people.SetProfile(request, metadata=caller(by, "olu" if by == "operator" else person_id))).profile
 
 
 async def found_by(operations, text: str) -> list[str]:
-    request = lists_pb.OperationsServiceListJobsRequest(filter={"text": text})
+    request = pb.OperationsServiceListJobsRequest(filter={"text": text})
     return [job.job_id for job in (await operations.ListJobs(request)).jobs]
 
 
 async def test_people_change_their_own_profile_but_not_their_roles(people, name, island) -> None:
     await set_profile(people, name, display_name="Shop", place=place_at(island), roles=["client"])
     changed = await set_profile(people, name, "client", phone=SHOP)
-    assert changed == people_pb.Profile(
+    assert changed == pb.Profile(
         person_id=name, display_name="Shop", phone=SHOP, place=place_at(island), roles=["client"]
     )
     await refused(set_profile(people, name, "client", roles=["courier"]), grpc.StatusCode.PERMISSION_DENIED)
@@ -54,7 +49,7 @@ async def test_people_change_their_own_profile_but_not_their_roles(people, name,
     assert "employment_status" in await refused(own_status, grpc.StatusCode.PERMISSION_DENIED)
     assert "phone number" in await refused(set_profile(people, name, phone="none"), grpc.StatusCode.INVALID_ARGUMENT)
     await set_profile(people, name, display_name="", clear_place=True, clear_roles=True)
-    assert (await people.GetProfile(people_pb.GetProfileRequest(person_id=name))).profile == people_pb.Profile(
+    assert (await people.GetProfile(pb.GetProfileRequest(person_id=name))).profile == pb.Profile(
         person_id=name, phone=SHOP
     )
 
@@ -64,16 +59,16 @@ async def test_operators_page_through_profiles_by_name_and_find_new_couriers(
 ) -> None:
     for person, shown, role in (("a", "Zed", "courier"), ("b", "Émile", "courier"), ("c", "Deli", "client")):
         await set_profile(people, f"{name}-{person}", display_name=f"{shown} of-{name}!", roles=[role])
-    request = people_pb.ListProfilesRequest(role="courier", text=f"of-{name}!", page_size=1)
+    request = pb.ListProfilesRequest(role="courier", text=f"of-{name}!", page_size=1)
     first = await people.ListProfiles(request, metadata=WALLET.operator())
     request.page_token = first.next_page_token
     last = await people.ListProfiles(request, metadata=WALLET.operator())
     assert [one.person_id for one in (*first.profiles, *last.profiles)] == [f"{name}-b", f"{name}-a"]
     assert not last.next_page_token
-    listed = await operations.ListCouriers(lists_pb.ListCouriersRequest(filter={"text": f"EMILE of-{name}!"}))
+    listed = await operations.ListCouriers(pb.ListCouriersRequest(filter={"text": f"EMILE of-{name}!"}))
     assert [one.courier.courier_id for one in listed.couriers] == [f"{name}-b"]
-    own = await couriers.GetCourier(courier_pb.GetCourierRequest(courier_id=f"{name}-b"))
-    assert own.courier.state == courier_pb.COURIER_STATE_OFFLINE
+    own = await couriers.GetCourier(pb.GetCourierRequest(courier_id=f"{name}-b"))
+    assert own.courier.state == pb.COURIER_STATE_OFFLINE
 
 
 async def test_client_and_courier_see_each_other_only_during_the_job(people, jobs, connect, name, island) -> None:
@@ -84,7 +79,7 @@ async def test_client_and_courier_see_each_other_only_during_the_job(people, job
 
     order = place_request(name, island, content=CONTENT, reference="A-812", vendor_id=f"{name}-v")
     job = (await jobs.PlaceJob(order, metadata=caller("operator", "olu"))).job
-    get = job_service_pb.GetJobRequest(job_id=job.job_id)
+    get = pb.GetJobRequest(job_id=job.job_id)
 
     offer = await bo.offer()
     private = ("The Shop", SHOP, "Ms Quill", DOOR, "A-812", "olu")
@@ -114,7 +109,7 @@ async def test_a_job_is_found_by_its_number_and_its_reference(server, jobs, oper
     ended = await serve(jobs, bo, name, island)
 
     order = place_request(name, island, 2, reference=f"ref{name}x")
-    quoting = job_service_pb.QuoteJobRequest(request_id=name, client_id=name, spec=order.spec)
+    quoting = pb.QuoteJobRequest(request_id=name, client_id=name, spec=order.spec)
     order.quote_id = (await jobs.QuoteJob(quoting, metadata=caller("operator", "olu"))).quote.quote_id
     live = (await jobs.PlaceJob(order, metadata=caller("operator", "olu"))).job
     assert (live.number, live.entered_by, ended.entered_by) == (ended.number + 1, "olu", "")
@@ -164,13 +159,13 @@ async def test_a_profile_is_exported_and_an_erasure_removes_it_and_the_name_on_e
         people, person, display_name=f"{secret} New", phone=BO, employment_status="EMPLOYMENT_STATUS_MEMBER"
     )
     entered = (await jobs.PlaceJob(place_request(name, island), metadata=caller("operator", person))).job
-    await jobs.CancelJob(job_service_pb.CancelJobRequest(request_id=name, client_id=name, job_id=entered.job_id))
+    await jobs.CancelJob(pb.CancelJobRequest(request_id=name, client_id=name, job_id=entered.job_id))
     (own,) = (await export(transparency, "courier", person))["profile"]
     assert (own["profile"]["display_name"], own["profile"]["phone"]) == (f"{secret} New", BO)
     assert own["profile"]["employment_status"] == "EMPLOYMENT_STATUS_MEMBER"
-    erasure = transparency_pb.EraseMyDataRequest(request_id=name, person_id=person)
+    erasure = pb.EraseMyDataRequest(request_id=name, person_id=person)
     await transparency.EraseMyData(erasure, metadata=WALLET.fresh("courier", person))
-    assert not (await people.GetProfile(people_pb.GetProfileRequest(person_id=person))).profile.display_name
+    assert not (await people.GetProfile(pb.GetProfileRequest(person_id=person))).profile.display_name
     await run_gig("log", "export", str(tmp_path / "log"), *at(server)[2:])
     log = (tmp_path / "log").read_bytes()
     assert (entered.job_id.encode() in log, secret.encode() in log, person.encode() in log) == (True, False, False)
@@ -180,12 +175,10 @@ async def test_a_profile_is_exported_and_an_erasure_removes_it_and_the_name_on_e
 
 async def test_a_tracking_link_ends_with_the_erasure_of_the_client(jobs, transparency, name, island) -> None:
     job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
-    link = await jobs.GetTrackingLink(
-        job_service_pb.GetTrackingLinkRequest(job_id=job_id), metadata=caller("client", name)
-    )
-    await jobs.CancelJob(job_service_pb.CancelJobRequest(request_id=name, client_id=name, job_id=job_id))
+    link = await jobs.GetTrackingLink(pb.GetTrackingLinkRequest(job_id=job_id), metadata=caller("client", name))
+    await jobs.CancelJob(pb.CancelJobRequest(request_id=name, client_id=name, job_id=job_id))
     page, _, secret = link.link.partition("#")
     async with aiohttp.ClientSession() as http:
         assert (await http.post(f"{page}/job", json={"secret": secret})).status == 200
-        await transparency.EraseMyData(transparency_pb.EraseMyDataRequest(request_id=name, person_id=name))
+        await transparency.EraseMyData(pb.EraseMyDataRequest(request_id=name, person_id=name))
         assert (await http.post(f"{page}/job", json={"secret": secret})).status == 404

@@ -5,13 +5,7 @@ from __future__ import annotations
 import grpc
 
 from dispatcher.core.roles import Role
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from tests.support.kit import spec
 from tests.support.signing import caller
 from tests.support.steps import listed, rate, rate_back, refused, serve
@@ -24,52 +18,50 @@ async def test_an_impossibly_fast_job_is_paid_and_flagged_for_review(
     bo = connect(f"{name}-bo")
     await bo.online(island)
     wanted = spec(island, (island[0] + 0.3, island[1]))
-    placed = (await jobs.PlaceJob(job_service_pb.PlaceJobRequest(request_id="far", client_id=name, spec=wanted))).job
+    placed = (await jobs.PlaceJob(pb.PlaceJobRequest(request_id="far", client_id=name, spec=wanted))).job
 
     await bo.accept((await bo.offer()).offer_id)
     await bo.report(placed.job_id, "PICKED_UP")
-    await bo.send(progress=courier_pb.Progress(job_id=placed.job_id, step="PROGRESS_STEP_COMPLETED"))
+    await bo.send(progress=pb.Progress(job_id=placed.job_id, step="PROGRESS_STEP_COMPLETED"))
     notice = (await bo.until(lambda response: response.HasField("notice")))[-1].notice
     assert "A reviewer will check this." in notice.text
 
     own = caller("courier", bo.courier_id)
-    request = transparency_pb.ExplainDecisionRequest(decision_id=notice.decision_id)
+    request = pb.ExplainDecisionRequest(decision_id=notice.decision_id)
     explained = (await transparency.ExplainDecision(request, metadata=own)).decision
-    assert explained.kind == transparency_pb.DECISION_KIND_FLAG
+    assert explained.kind == pb.DECISION_KIND_FLAG
     assert {fact.check for fact in explained.flag.facts} == {
-        transparency_pb.PLAUSIBILITY_CHECK_STOP_DISTANCE,
-        transparency_pb.PLAUSIBILITY_CHECK_SPEED,
+        pb.PLAUSIBILITY_CHECK_STOP_DISTANCE,
+        pb.PLAUSIBILITY_CHECK_SPEED,
     }
     await refused(
         transparency.ExplainDecision(request, metadata=caller("courier", "eve")), grpc.StatusCode.PERMISSION_DENIED
     )
 
-    contest = transparency_pb.ContestDecisionRequest(
+    contest = pb.ContestDecisionRequest(
         request_id="c", person_id=bo.courier_id, decision_id=notice.decision_id, statement="the ferry was fast"
     )
     review_id = (await transparency.ContestDecision(contest, metadata=own)).review_id
     assert review_id == explained.review.review_id
 
     ria = caller("reviewer", f"{name}-ria")
-    claim = oversight_pb.ClaimReviewRequest(request_id="claim", reviewer_id=f"{name}-ria", review_id=review_id)
+    claim = pb.ClaimReviewRequest(request_id="claim", reviewer_id=f"{name}-ria", review_id=review_id)
     claimed = await oversight.ClaimReview(claim, metadata=ria)
-    assert claimed.review.kind == transparency_pb.REVIEW_KIND_PROGRESS
+    assert claimed.review.kind == pb.REVIEW_KIND_PROGRESS
     assert claimed.review.statement.endswith("the ferry was fast")
     assert claimed.decision.flag == explained.flag
 
-    statement = await pay.GetStatement(pay_pb.GetStatementRequest(worker_id=bo.courier_id), metadata=own)
+    statement = await pay.GetStatement(pb.GetStatementRequest(worker_id=bo.courier_id), metadata=own)
     assert statement.total.minor_units > 0
-    standing = await transparency.ListDecisions(
-        transparency_pb.ListDecisionsRequest(person_id=bo.courier_id), metadata=own
-    )
-    assert transparency_pb.DECISION_KIND_STANDING not in {one.kind for one in standing.decisions}
+    standing = await transparency.ListDecisions(pb.ListDecisionsRequest(person_id=bo.courier_id), metadata=own)
+    assert pb.DECISION_KIND_STANDING not in {one.kind for one in standing.decisions}
 
 
 async def test_only_reviewers_and_operators_can_list_reviews(oversight, name) -> None:
-    request = oversight_pb.ListReviewsRequest()
+    request = pb.ListReviewsRequest()
     await oversight.ListReviews(request, metadata=caller("reviewer", "ria"))
     await oversight.ListReviews(request, metadata=caller("operator", "olu"))
-    claim = oversight_pb.ClaimReviewRequest(request_id="c", reviewer_id=name)
+    claim = pb.ClaimReviewRequest(request_id="c", reviewer_id=name)
     for role in set(Role) - {"reviewer", "operator"}:
         denied = grpc.StatusCode.PERMISSION_DENIED
         metadata = caller(role, name)
@@ -88,7 +80,7 @@ async def test_a_human_answers_a_contested_decision_in_writing_and_can_compensat
     assert rating.decision_id == ""  # only the courier can contest it
 
     score = (await listed(transparency, bo.courier_id))[0]
-    contest = transparency_pb.ContestDecisionRequest(
+    contest = pb.ContestDecisionRequest(
         request_id="contest", person_id=bo.courier_id, decision_id=score.decision_id, statement="the kitchen was late"
     )
     own = caller("courier", bo.courier_id)
@@ -99,22 +91,22 @@ async def test_a_human_answers_a_contested_decision_in_writing_and_can_compensat
 
     ria = caller("reviewer", f"{name}-ria")
     reviewer = f"{name}-ria"
-    request = transparency_pb.ExplainDecisionRequest(decision_id=score.decision_id)
+    request = pb.ExplainDecisionRequest(decision_id=score.decision_id)
     pending = (await transparency.ExplainDecision(request, metadata=own)).decision.review
     assert (pending.review_id, pending.HasField("decide_time")) == (opened.review_id, False)
 
-    waiting = (await oversight.ListReviews(oversight_pb.ListReviewsRequest(page_size=500), metadata=ria)).reviews
+    waiting = (await oversight.ListReviews(pb.ListReviewsRequest(page_size=500), metadata=ria)).reviews
     assert opened.review_id in [review.review_id for review in waiting]
-    claim = oversight_pb.ClaimReviewRequest(request_id="claim", reviewer_id=reviewer, review_id=opened.review_id)
+    claim = pb.ClaimReviewRequest(request_id="claim", reviewer_id=reviewer, review_id=opened.review_id)
     claimed = await oversight.ClaimReview(claim, metadata=ria)
     assert claimed.decision.rating.stars == 1
     assert claimed.review.statement == "the kitchen was late"
 
-    decide = oversight_pb.DecideReviewRequest(
+    decide = pb.DecideReviewRequest(
         request_id="decide",
         reviewer_id=reviewer,
         review_id=opened.review_id,
-        outcome=transparency_pb.REVIEW_OUTCOME_OVERTURNED,
+        outcome=pb.REVIEW_OUTCOME_OVERTURNED,
         reason="the log shows a wait at the restaurant",
         compensation_minor_units=300,
     )
@@ -130,16 +122,16 @@ async def test_a_human_answers_a_contested_decision_in_writing_and_can_compensat
 
     notice = await bo.until(lambda response: response.HasField("notice"))
     assert "Answer: “the log shows a wait" in notice[-1].notice.text
-    answers = [d for d in await listed(transparency, bo.courier_id) if d.kind == transparency_pb.DECISION_KIND_CONTEST]
-    assert answers[0].decider == transparency_pb.DECIDER_HUMAN
+    answers = [d for d in await listed(transparency, bo.courier_id) if d.kind == pb.DECISION_KIND_CONTEST]
+    assert answers[0].decider == pb.DECIDER_HUMAN
 
-    received = await ratings.ListRatings(rating_pb.ListRatingsRequest(person_id=bo.courier_id), metadata=own)
+    received = await ratings.ListRatings(pb.ListRatingsRequest(person_id=bo.courier_id), metadata=own)
     assert received.ratings[0].excluded_because == decided.answer
     assert received.ratings[0].rater_id == ""
 
-    statement = await pay.GetStatement(pay_pb.GetStatementRequest(worker_id=bo.courier_id), metadata=own)
+    statement = await pay.GetStatement(pb.GetStatementRequest(worker_id=bo.courier_id), metadata=own)
     assert [line.minor_units for line in statement.lines if line.review_id] == [300]
-    work = await pay.GetStatement(pay_pb.GetStatementRequest(worker_id=reviewer), metadata=ria)
+    work = await pay.GetStatement(pb.GetStatementRequest(worker_id=reviewer), metadata=ria)
     assert (work.total.minor_units, [task.review_id for task in work.tasks]) == (250, [opened.review_id])
     assert work.tasks[0].time_spent.ToMicroseconds() > 0
     assert work.per_engaged_hour.minor_units > 0
@@ -153,12 +145,12 @@ async def test_a_reviewer_sees_a_decision_as_it_was_for_the_person_who_contests(
     bo = connect(f"{name}-bo")
     await bo.online(island)
     await bo.offer()
-    contest = transparency_pb.ContestDecisionRequest(
+    contest = pb.ContestDecisionRequest(
         request_id="c", person_id=name, decision_id=placed.price_decision_id, statement="too much"
     )
     opened = await transparency.ContestDecision(contest, metadata=caller("client", name))
     reviewer = f"{name}-ria"
-    claim = oversight_pb.ClaimReviewRequest(request_id="c", reviewer_id=reviewer, review_id=opened.review_id)
+    claim = pb.ClaimReviewRequest(request_id="c", reviewer_id=reviewer, review_id=opened.review_id)
     evidence = (await oversight.ClaimReview(claim, metadata=caller("reviewer", reviewer))).decision
     assert (evidence.person_id, evidence.fare.total) == (name, placed.fare.total)
 
@@ -170,7 +162,7 @@ async def test_only_a_human_ends_an_account_and_the_worker_gets_the_reason(
     await bo.online(island)
 
     olu = caller("operator", "olu")
-    opening = oversight_pb.OpenReviewRequest(
+    opening = pb.OpenReviewRequest(
         request_id=f"{name}-o", operator_id="olu", subject_id=bo.courier_id, statement="a complaint by telephone"
     )
     review = (await oversight.OpenReview(opening, metadata=olu)).review
@@ -178,15 +170,15 @@ async def test_only_a_human_ends_an_account_and_the_worker_gets_the_reason(
     for number in range(review.opinions_needed):
         reviewer = f"{name}-ria-{number}"
         ria = caller("reviewer", reviewer)
-        claim = oversight_pb.ClaimReviewRequest(request_id="c", reviewer_id=reviewer, review_id=review.review_id)
+        claim = pb.ClaimReviewRequest(request_id="c", reviewer_id=reviewer, review_id=review.review_id)
         await oversight.ClaimReview(claim, metadata=ria)
-        ending = oversight_pb.DecideReviewRequest(
+        ending = pb.DecideReviewRequest(
             request_id="d",
             reviewer_id=reviewer,
             review_id=review.review_id,
-            outcome=transparency_pb.REVIEW_OUTCOME_UPHELD,
+            outcome=pb.REVIEW_OUTCOME_UPHELD,
             reason="",
-            level=policy_pb.STANDING_LEVEL_ENDED,
+            level=pb.STANDING_LEVEL_ENDED,
         )
         await refused(oversight.DecideReview(ending, metadata=ria), grpc.StatusCode.INVALID_ARGUMENT)
         ending.request_id = "e"
@@ -194,8 +186,8 @@ async def test_only_a_human_ends_an_account_and_the_worker_gets_the_reason(
         await oversight.DecideReview(ending, metadata=ria)
 
     own = caller("courier", bo.courier_id)
-    standing = await ratings.GetStanding(rating_pb.GetStandingRequest(person_id=bo.courier_id), metadata=own)
-    assert standing.level == policy_pb.STANDING_LEVEL_ENDED
+    standing = await ratings.GetStanding(pb.GetStandingRequest(person_id=bo.courier_id), metadata=own)
+    assert standing.level == pb.STANDING_LEVEL_ENDED
     assert "heard both sides" in standing.sentence
     assert standing.change.decided_by.startswith(f"{name}-ria-0")
     assert standing.HasField("contest_by_time")
@@ -205,7 +197,7 @@ async def test_only_a_human_ends_an_account_and_the_worker_gets_the_reason(
     )
     assert notices[-1].notice.decision_id == standing.decision_id
 
-    again = courier_pb.GoOnlineRequest(request_id="back", courier_id=bo.courier_id)
+    again = pb.GoOnlineRequest(request_id="back", courier_id=bo.courier_id)
     again.online.profile.vehicle_type = 1
     again.online.position.latitude, again.online.position.longitude = island
     assert "account is ended" in await refused(couriers.GoOnline(again), grpc.StatusCode.FAILED_PRECONDITION)
@@ -216,11 +208,11 @@ async def test_nobody_decides_about_an_account_that_they_rated(jobs, ratings, ov
     await bo.online(island)
     job = await serve(jobs, bo, name, island)
     await rate(ratings, job, 1)
-    opening = oversight_pb.OpenReviewRequest(
+    opening = pb.OpenReviewRequest(
         request_id=f"{name}-o", operator_id="olu", subject_id=bo.courier_id, statement="a complaint"
     )
     review = (await oversight.OpenReview(opening, metadata=caller("operator", "olu"))).review
-    claim = oversight_pb.ClaimReviewRequest(request_id="c", reviewer_id=name, review_id=review.review_id)
+    claim = pb.ClaimReviewRequest(request_id="c", reviewer_id=name, review_id=review.review_id)
     text = await refused(
         oversight.ClaimReview(claim, metadata=caller("reviewer", name)), grpc.StatusCode.FAILED_PRECONDITION
     )

@@ -21,16 +21,8 @@ from dispatcher.core.messages import walk_fields
 from dispatcher.core.redaction import iter_person_ids
 from dispatcher.core.redaction.people import PERSON_ID_FIELDS
 from dispatcher.core.roles import Role
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import page_service_pb2 as page_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1.job_service_pb2 import ChangeJobRequest, QuoteChangeRequest
-from gig.v1.operations_service_pb2 import InterveneRequest
-from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1 import pb
 from gig.v1.people_service_pb2_grpc import PeopleServiceStub
-from gig.v1.series_pb2 import CreateSeriesRequest
 from services.calls.access import PRIVILEGED, About, Rule
 from services.calls.caller import PERSON_ID
 from services.calls.contract import METHODS
@@ -62,18 +54,16 @@ async def test_privileged_access_is_on_the_log_and_in_the_export_of_the_person(
     await bo.accept((await bo.offer()).offer_id)
 
     metadata = caller("operator", olu)
-    await couriers.GetCourier(courier_pb.GetCourierRequest(courier_id=bo.courier_id), metadata=metadata)
-    await pay.GetStatement(pay_pb.GetStatementRequest(worker_id=bo.courier_id), metadata=metadata)
-    await jobs.GetJob(job_service_pb.GetJobRequest(job_id=job.job_id), metadata=metadata)
-    watch = jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=job.job_id), metadata=metadata)
+    await couriers.GetCourier(pb.GetCourierRequest(courier_id=bo.courier_id), metadata=metadata)
+    await pay.GetStatement(pb.GetStatementRequest(worker_id=bo.courier_id), metadata=metadata)
+    await jobs.GetJob(pb.GetJobRequest(job_id=job.job_id), metadata=metadata)
+    watch = jobs.WatchJob(pb.WatchJobRequest(job_id=job.job_id), metadata=metadata)
     await watch.read()
     watch.cancel()
 
     # Calls about the caller or about nobody are not recorded.
-    await couriers.GetCourier(
-        courier_pb.GetCourierRequest(courier_id=bo.courier_id), metadata=caller("courier", bo.courier_id)
-    )
-    await jobs.GetJob(job_service_pb.GetJobRequest(job_id=job.job_id), metadata=caller("client", name))
+    await couriers.GetCourier(pb.GetCourierRequest(courier_id=bo.courier_id), metadata=caller("courier", bo.courier_id))
+    await jobs.GetJob(pb.GetJobRequest(job_id=job.job_id), metadata=caller("client", name))
 
     looked = [(act["did"], act["about"]) for act in await acts(server, olu)]
     both = {bo.courier_id, name}
@@ -98,13 +88,13 @@ async def test_everybody_in_a_list_of_reviews_finds_the_access_in_their_export(
     bo = connect(f"{name}-bo")
     rae = f"{name}-rae"
     await bo.online(island)
-    opened = oversight_pb.OpenReviewRequest(
+    opened = pb.OpenReviewRequest(
         request_id="o", operator_id="op", subject_id=bo.courier_id, statement="two complaints in a day"
     )
     await oversight.OpenReview(opened)
-    request = oversight_pb.ListReviewsRequest(page_size=500)
+    request = pb.ListReviewsRequest(page_size=500)
     listed = (await oversight.ListReviews(request, metadata=caller("reviewer", rae))).reviews
-    await received(channel, "PageService/WatchOverview", "operator", rae, page_pb.WatchOverviewRequest())
+    await received(channel, "PageService/WatchOverview", "operator", rae, pb.WatchOverviewRequest())
     events = [act for act in await acts(server, rae) if "ListReviews" in str(act["did"])]
     assert {act["about"] for act in events} >= {review.subject_id for review in listed}
     assert len({act["sequence"] for act in events}) == 1, "one event names all of them"
@@ -115,11 +105,11 @@ async def test_everybody_in_a_list_of_reviews_finds_the_access_in_their_export(
 
 async def test_settings_of_operators_are_on_the_log_with_their_ids(server, oversight, name) -> None:
     olu = f"{name}-olu"
-    block = oversight_pb.SetBlockRequest(
+    block = pb.SetBlockRequest(
         request_id="b", operator_id=olu, client_id=f"{name}-a", courier_id=f"{name}-b", blocked=True, reason="asked"
     )
     await oversight.SetBlock(block)
-    review = oversight_pb.OpenReviewRequest(
+    review = pb.OpenReviewRequest(
         request_id="o", operator_id=olu, subject_id=f"{name}-b", statement="two complaints in a day"
     )
     await oversight.OpenReview(review)
@@ -155,12 +145,12 @@ async def dealings(channel, jobs, couriers, oversight, pay, operations) -> Async
     seen = (await jobs.PlaceJob(place_request("audited-ann", elsewhere, 2))).job.job_id
     await di.accept((await di.offer()).offer_id)
     await di.report(seen, "PICKED_UP")
-    photo = courier_pb.AddProofRequest(request_id="p", courier_id="audited-di", job_id=seen, kind=2, content=PNG)
+    photo = pb.AddProofRequest(request_id="p", courier_id="audited-di", job_id=seen, kind=2, content=PNG)
     await couriers.AddProof(photo)
     toll = {"request_id": "t", "courier_id": "audited-di", "job_id": seen, "kind": 1, "minor_units": 100}
-    await pay.AddExpense(pay_pb.AddExpenseRequest(**toll))
+    await pay.AddExpense(pb.AddExpenseRequest(**toll))
 
-    wage = SetProfileRequest(request_id="wage", person_id="audited-wyn", hourly_wage=1500)
+    wage = pb.SetProfileRequest(request_id="wage", person_id="audited-wyn", hourly_wage=1500)
     await PeopleServiceStub(channel).SetProfile(wage, metadata=caller("operator", "olu"))
 
     gus = CourierClient(couriers, "audited-gus")
@@ -170,7 +160,7 @@ async def dealings(channel, jobs, couriers, oversight, pay, operations) -> Async
     for step in ("PICKED_UP", "COMPLETED"):
         await gus.report(cash, step)
     gus.cut()
-    account = pay_pb.GetAccountRequest(person_id="audited-gus")
+    account = pb.GetAccountRequest(person_id="audited-gus")
     (held,) = (await pay.GetAccount(account, metadata=caller("courier", "audited-gus"))).account.accounts
     await operations.SettleAccount(payment_of(held, 1, request_id="wrong"))
     entry = (await pay.GetAccount(account, metadata=caller("courier", "audited-gus"))).transfers[-1].sequence
@@ -182,7 +172,7 @@ async def dealings(channel, jobs, couriers, oversight, pay, operations) -> Async
     await hal.report(aboard, "PICKED_UP")
 
     # These rides must not expire, however slow the machine is.
-    now = (await oversight.GetMarket(oversight_pb.GetMarketRequest())).market.time
+    now = (await oversight.GetMarket(pb.GetMarketRequest())).market.time
     patient: dict[str, Any] = {"pickup_before": {"seconds": now.seconds + 5 * 3600}}
     waiting = (await jobs.PlaceJob(place_request("audited-cy", far, **patient))).job
     ignored = (await jobs.PlaceJob(place_request("audited-cy", (43.0, 150.0), 2, **patient))).job
@@ -206,7 +196,7 @@ async def dealings(channel, jobs, couriers, oversight, pay, operations) -> Async
 
 
 async def review_of(oversight: Any, name: str) -> str:
-    opened = oversight_pb.OpenReviewRequest(
+    opened = pb.OpenReviewRequest(
         request_id=f"{name}-o", operator_id="op", subject_id=f"{name}-of", statement="two complaints in a day"
     )
     return str((await oversight.OpenReview(opened)).review.review_id)
@@ -262,11 +252,11 @@ def intervention_on(path: str, dealings: dict[str, str]) -> dict[str, Any]:
 async def edit_request(path: str, reader: str, job_id: str, jobs: Any) -> Message:
     """Return a request that asks for the price of an edit, or that accepts it."""
     about = {"request_id": f"audit-{reader}", "client_id": "audited-ann", "job_id": job_id}
-    request = QuoteChangeRequest(**about, dropoff={"details": {"instructions": reader}})
+    request = pb.QuoteChangeRequest(**about, dropoff={"details": {"instructions": reader}})
     if path == "JobService/QuoteChange":
         return request
     quoted = await jobs.QuoteChange(request, metadata=caller("operator", "olu"))
-    return ChangeJobRequest(**about, change_id=quoted.change.change_id)
+    return pb.ChangeJobRequest(**about, change_id=quoted.change.change_id)
 
 
 async def series_request(path: str, reader: str, jobs: Any) -> Message:
@@ -274,7 +264,7 @@ async def series_request(path: str, reader: str, jobs: Any) -> Message:
     first = START + timedelta(days=5)
     about = {"client_id": "audited-shop"}
     order = {"spec": spec((-61, 0), (-61.01, 0), pickup_after=first), "recurrence": {"rule": "FREQ=DAILY"}}
-    creation = CreateSeriesRequest(request_id=f"series-{reader}", **about, **order)
+    creation = pb.CreateSeriesRequest(request_id=f"series-{reader}", **about, **order)
     series = (await jobs.CreateSeries(creation, metadata=caller("client", "audited-shop"))).series
     day = f"{first + timedelta(days=2):%F}"
     fields = about | order | {"request_id": f"audit-{reader}", "series_id": series.series_id, "date": day}
@@ -342,7 +332,7 @@ async def request_for(
         url = {"url": "http://127.0.0.1:9/"} if path.endswith("/SetWebhook") else {}
         return type(request)(client_id="audited-shop", **url), {"audited-shop"}
     if path == "OversightService/PreviewPolicy":
-        return type(request)(policy=(await oversight.GetPolicy(oversight_pb.GetPolicyRequest())).policy), set()
+        return type(request)(policy=(await oversight.GetPolicy(pb.GetPolicyRequest())).policy), set()
     if path == "PageService/ReplayOverview":
         return ParseDict({"time": "2100-01-01T00:00:00Z"}, request), set()
 
@@ -361,7 +351,7 @@ async def request_for(
         found |= {"review_id": await review_of(oversight, reader)}
         about = f"{reader}-of"
         if path == "OversightService/DecideReview":
-            claim = oversight_pb.ClaimReviewRequest(request_id="c", reviewer_id=reader, review_id=found["review_id"])
+            claim = pb.ClaimReviewRequest(request_id="c", reviewer_id=reader, review_id=found["review_id"])
             await oversight.ClaimReview(claim, metadata=caller(role, reader))
 
     if path == "PayService/GetStatement":
@@ -456,7 +446,7 @@ async def test_every_privileged_read_of_the_table_is_on_the_log(
     for number, fields in enumerate(interventions(dealings)):
         path = "OperationsService/Intervene"
         reader = f"{name}-intervenes-{number}"
-        request = ParseDict(fields, InterveneRequest(request_id=reader, operator_id=reader, reason="an accident"))
+        request = ParseDict(fields, pb.InterveneRequest(request_id=reader, operator_id=reader, reason="an accident"))
         first, again = [await received(channel, path, "operator", reader, request) for _ in range(2)]
         assert first, f"{fields['kind']} was refused"
         expected[reader] = (path, first | again)

@@ -7,12 +7,7 @@ import asyncio
 import grpc
 import pytest
 
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import rating_service_pb2 as rating_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import pb
 from services.calls.caller import bearer
 from services.calls.contract import SERVICES
 from tests.support.signing import caller
@@ -32,17 +27,17 @@ async def test_every_decision_about_me_is_listed_and_explained(
     await rate_back(ratings, job)
 
     decisions = await listed(transparency, bo.courier_id)
-    kinds = [transparency_pb.DecisionKind.Name(decision.kind).removeprefix("DECISION_KIND_") for decision in decisions]
+    kinds = [pb.DecisionKind.Name(decision.kind).removeprefix("DECISION_KIND_") for decision in decisions]
     # The job takes less time than the drive needs, unless the machine is slow.
     assert kinds in (["SCORE", "FLAG", "PRICE", "OFFER"], ["SCORE", "PRICE", "OFFER"])
     assert [decision.sequence for decision in decisions] == sorted((d.sequence for d in decisions), reverse=True)
 
     for decision in decisions:
-        request = transparency_pb.ExplainDecisionRequest(decision_id=decision.decision_id)
+        request = pb.ExplainDecisionRequest(decision_id=decision.decision_id)
         explained = (await transparency.ExplainDecision(request, metadata=caller("courier", bo.courier_id))).decision
-        if explained.kind == transparency_pb.DECISION_KIND_FLAG:
+        if explained.kind == pb.DECISION_KIND_FLAG:
             # The explanation shows the review by a human.
-            assert explained.review.kind == transparency_pb.REVIEW_KIND_PROGRESS
+            assert explained.review.kind == pb.REVIEW_KIND_PROGRESS
             explained.ClearField("review")
         assert explained == decision
         assert explained.sentence
@@ -57,7 +52,7 @@ async def test_every_decision_about_me_is_listed_and_explained(
     assert offer.offer.reason.terms
 
     client = await transparency.ExplainDecision(
-        transparency_pb.ExplainDecisionRequest(decision_id=job.price_decision_id), metadata=caller("client", name)
+        pb.ExplainDecisionRequest(decision_id=job.price_decision_id), metadata=caller("client", name)
     )
     assert client.decision.fare.total == job.fare.total
 
@@ -72,31 +67,31 @@ async def test_nobody_can_read_the_personal_data_of_another_person(
     await rate_back(ratings, job)
     decision_id = (await listed(transparency, bo.courier_id))[0].decision_id
     calls = [
-        (couriers.GetCourier, courier_pb.GetCourierRequest(courier_id=bo.courier_id)),
-        (pay.GetStatement, pay_pb.GetStatementRequest(worker_id=bo.courier_id)),
-        (pay.AddTip, pay_pb.AddTipRequest(request_id="t", client_id=name, job_id=job.job_id, minor_units=100)),
-        (ratings.ListRatings, rating_pb.ListRatingsRequest(person_id=bo.courier_id)),
-        (ratings.GetStanding, rating_pb.GetStandingRequest(person_id=bo.courier_id)),
-        (transparency.ListDecisions, transparency_pb.ListDecisionsRequest(person_id=bo.courier_id)),
-        (transparency.GetMyMeasures, transparency_pb.GetMyMeasuresRequest(courier_id=bo.courier_id)),
-        (transparency.ExplainDecision, transparency_pb.ExplainDecisionRequest(decision_id=decision_id)),
+        (couriers.GetCourier, pb.GetCourierRequest(courier_id=bo.courier_id)),
+        (pay.GetStatement, pb.GetStatementRequest(worker_id=bo.courier_id)),
+        (pay.AddTip, pb.AddTipRequest(request_id="t", client_id=name, job_id=job.job_id, minor_units=100)),
+        (ratings.ListRatings, pb.ListRatingsRequest(person_id=bo.courier_id)),
+        (ratings.GetStanding, pb.GetStandingRequest(person_id=bo.courier_id)),
+        (transparency.ListDecisions, pb.ListDecisionsRequest(person_id=bo.courier_id)),
+        (transparency.GetMyMeasures, pb.GetMyMeasuresRequest(courier_id=bo.courier_id)),
+        (transparency.ExplainDecision, pb.ExplainDecisionRequest(decision_id=decision_id)),
         (
             transparency.ContestDecision,
-            transparency_pb.ContestDecisionRequest(
+            pb.ContestDecisionRequest(
                 request_id="c", person_id=bo.courier_id, decision_id=decision_id, statement="not mine"
             ),
         ),
         (
             transparency.ExplainNoOffer,
-            transparency_pb.ExplainNoOfferRequest(courier_id=bo.courier_id, job_id=job.job_id),
+            pb.ExplainNoOfferRequest(courier_id=bo.courier_id, job_id=job.job_id),
         ),
-        (transparency.EraseMyData, transparency_pb.EraseMyDataRequest(request_id="e", person_id=bo.courier_id)),
-        (oversight.PreviewMyPay, oversight_pb.PreviewMyPayRequest(courier_id=bo.courier_id)),
-        (oversight.ListReviews, oversight_pb.ListReviewsRequest()),
-        (oversight.ClaimReview, oversight_pb.ClaimReviewRequest(request_id="c", reviewer_id="ria")),
+        (transparency.EraseMyData, pb.EraseMyDataRequest(request_id="e", person_id=bo.courier_id)),
+        (oversight.PreviewMyPay, pb.PreviewMyPayRequest(courier_id=bo.courier_id)),
+        (oversight.ListReviews, pb.ListReviewsRequest()),
+        (oversight.ClaimReview, pb.ClaimReviewRequest(request_id="c", reviewer_id="ria")),
         (
             oversight.OpenReview,
-            oversight_pb.OpenReviewRequest(request_id="o", operator_id="olu", subject_id=bo.courier_id, statement="x"),
+            pb.OpenReviewRequest(request_id="o", operator_id="olu", subject_id=bo.courier_id, statement="x"),
         ),
     ]
 
@@ -114,9 +109,9 @@ async def test_nobody_can_read_the_personal_data_of_another_person(
         await export(transparency, "courier", bo.courier_id, asking="eve")
     assert fault.value.code() is grpc.StatusCode.PERMISSION_DENIED
     # Rating the job of another person, or rating twice.
-    stranger = rating_pb.RateJobRequest(request_id="x", job_id=job.job_id, rater=1, rater_id="eve", stars=1)
+    stranger = pb.RateJobRequest(request_id="x", job_id=job.job_id, rater=1, rater_id="eve", stars=1)
     assert "only the client" in await refused(ratings.RateJob(stranger), grpc.StatusCode.FAILED_PRECONDITION)
-    twice = rating_pb.RateJobRequest(request_id="y", job_id=job.job_id, rater=1, rater_id=name, stars=1)
+    twice = pb.RateJobRequest(request_id="y", job_id=job.job_id, rater=1, rater_id=name, stars=1)
     assert "already" in await refused(ratings.RateJob(twice), grpc.StatusCode.FAILED_PRECONDITION)
     assert rating.stars == 4
 
@@ -131,8 +126,8 @@ async def test_a_courier_learns_why_a_nearby_job_was_not_offered(jobs, transpare
     offer = await near.offer()
     await near.accept(offer.offer_id)
 
-    async def why(courier_id: str) -> transparency_pb.ExplainNoOfferResponse:
-        request = transparency_pb.ExplainNoOfferRequest(courier_id=courier_id, job_id=placed.job_id)
+    async def why(courier_id: str) -> pb.ExplainNoOfferResponse:
+        request = pb.ExplainNoOfferRequest(courier_id=courier_id, job_id=placed.job_id)
         return await transparency.ExplainNoOffer(request, metadata=caller("courier", courier_id), timeout=60)
 
     answers = [await why(courier.courier_id) for courier in (far, bike, near)]
@@ -145,7 +140,7 @@ async def test_a_courier_learns_why_a_nearby_job_was_not_offered(jobs, transpare
         one for answer in answers for one in answer.rounds if one.round_sequence == offer.round_sequence
     )
     mine = await listed(transparency, far.courier_id)
-    assert [decision.kind for decision in mine] == [transparency_pb.DECISION_KIND_OFFER]
+    assert [decision.kind for decision in mine] == [pb.DECISION_KIND_OFFER]
     assert mine[0].decision_id != offer.offer_id
     assert "Another courier was a better match" in mine[0].sentence
     assert {entry.name for entry in mine[0].inputs} >= {"cost", "cost_of_the_chosen", "cost.pickup_time"}
@@ -157,7 +152,7 @@ async def test_a_courier_learns_why_a_nearby_job_was_not_offered(jobs, transpare
     assert won.cost == lost.chosen_cost
     await refused(
         transparency.ExplainNoOffer(
-            transparency_pb.ExplainNoOfferRequest(courier_id=far.courier_id, job_id="nobodys"),
+            pb.ExplainNoOfferRequest(courier_id=far.courier_id, job_id="nobodys"),
             metadata=caller("courier", far.courier_id),
             timeout=60,
         ),
@@ -170,8 +165,8 @@ async def test_the_export_holds_all_data_about_a_person_and_its_schema(
 ) -> None:
     bo = connect(f"{name}-bo")
     await bo.online(island)
-    where = courier_pb.LocationBatch(latitudes=[island[0] + 0.001], longitudes=[island[1]])
-    await couriers.ReportLocations(courier_pb.ReportLocationsRequest(courier_id=bo.courier_id, locations=where))
+    where = pb.LocationBatch(latitudes=[island[0] + 0.001], longitudes=[island[1]])
+    await couriers.ReportLocations(pb.ReportLocationsRequest(courier_id=bo.courier_id, locations=where))
     job = await serve(jobs, bo, name, island)
     await rate(ratings, job, 3)
     await rate_back(ratings, job)
@@ -204,7 +199,7 @@ async def test_only_its_author_sees_a_hidden_rating_and_it_counts_after_their_er
     bo = connect(f"{name}-bo")
     await bo.online(island)
     job = await serve(jobs, bo, name, island)
-    await bo.done(go_offline=courier_pb.GoOffline())
+    await bo.done(go_offline=pb.GoOffline())
 
     before = await export(transparency, "courier", bo.courier_id)
     assert await rate(ratings, job, 1) == await rate(ratings, job, 1)
@@ -215,10 +210,10 @@ async def test_only_its_author_sees_a_hidden_rating_and_it_counts_after_their_er
     assert after == before
     assert [row["comment"] for row in (await export(transparency, "client", name))["ratings_given"]] == ["cold soup"]
 
-    erase = transparency_pb.EraseMyDataRequest(request_id="e", person_id=name)
+    erase = pb.EraseMyDataRequest(request_id="e", person_id=name)
     await transparency.EraseMyData(erase, metadata=caller("client", name))
     await rate_back(ratings, job)
-    (received,) = (await ratings.ListRatings(rating_pb.ListRatingsRequest(person_id=bo.courier_id))).ratings
+    (received,) = (await ratings.ListRatings(pb.ListRatingsRequest(person_id=bo.courier_id))).ratings
     assert (received.stars, received.comment) == (1, "")
 
 
@@ -231,10 +226,10 @@ async def test_erasure_removes_the_identity_and_keeps_the_ledger(
     await rate(ratings, job, 4)
 
     own = caller("courier", bo.courier_id)
-    erase = transparency_pb.EraseMyDataRequest(request_id="e", person_id=bo.courier_id)
+    erase = pb.EraseMyDataRequest(request_id="e", person_id=bo.courier_id)
     await refused(transparency.EraseMyData(erase, metadata=own), grpc.StatusCode.FAILED_PRECONDITION)
 
-    await bo.done(go_offline=courier_pb.GoOffline())
+    await bo.done(go_offline=pb.GoOffline())
     answer = await transparency.EraseMyData(erase, metadata=own)
     assert answer.pseudonym.startswith("erased-")
     assert answer.events > 5
@@ -243,22 +238,22 @@ async def test_erasure_removes_the_identity_and_keeps_the_ledger(
         await export(transparency, "courier", bo.courier_id)
     assert fault.value.code() is grpc.StatusCode.NOT_FOUND
 
-    kept = (await jobs.GetJob(job_service_pb.GetJobRequest(job_id=job.job_id))).job
+    kept = (await jobs.GetJob(pb.GetJobRequest(job_id=job.job_id))).job
     assert (kept.courier_id, kept.pay.total) == (answer.pseudonym, job.pay.total)
-    request = pay_pb.GetStatementRequest(worker_id=answer.pseudonym)
+    request = pb.GetStatementRequest(worker_id=answer.pseudonym)
     statement = await pay.GetStatement(request, metadata=caller("operator", "olu"))
     assert statement.total.minor_units == job.pay.total.minor_units
 
     # The client is erased too, with names of places and comments.
     client = await transparency.EraseMyData(
-        transparency_pb.EraseMyDataRequest(request_id="e", person_id=name), metadata=caller("client", name)
+        pb.EraseMyDataRequest(request_id="e", person_id=name), metadata=caller("client", name)
     )
-    kept = (await jobs.GetJob(job_service_pb.GetJobRequest(job_id=job.job_id))).job
+    kept = (await jobs.GetJob(pb.GetJobRequest(job_id=job.job_id))).job
     assert (kept.client_id, kept.stops[0].place.label) == (client.pseudonym, "")
     assert kept.fare == job.fare
 
     # The market still serves.
-    view = (await oversight.GetMarket(oversight_pb.GetMarketRequest())).market
+    view = (await oversight.GetMarket(pb.GetMarketRequest())).market
     assert view.sequence > 0
     another = connect(f"{name}-cy")
     await another.online(island)
@@ -270,9 +265,9 @@ async def test_no_position_is_stored_off_duty_and_the_contract_has_no_fields_for
 ) -> None:
     bo = connect(f"{name}-bo")
     await bo.online(island)
-    await bo.done(go_offline=courier_pb.GoOffline())
-    where = courier_pb.LocationBatch(latitudes=[island[0]], longitudes=[island[1]])
-    report = courier_pb.ReportLocationsRequest(courier_id=bo.courier_id, locations=where)
+    await bo.done(go_offline=pb.GoOffline())
+    where = pb.LocationBatch(latitudes=[island[0]], longitudes=[island[1]])
+    report = pb.ReportLocationsRequest(courier_id=bo.courier_id, locations=where)
     assert "offline" in await refused(couriers.ReportLocations(report), grpc.StatusCode.FAILED_PRECONDITION)
     names = {
         field.name

@@ -10,7 +10,7 @@ from playwright.async_api import expect
 from dispatcher.core.roles import Role
 from dispatcher.measures import CATALOGUE
 from gig.client import AsyncOperatorClient
-from gig.v1.transparency_service_pb2 import GetMarketMeasuresRequest
+from gig.v1 import pb
 from tests.support.browser import check_accessible, fits_a_phone
 from tests.system.pages.charts import find_panel, read_all_measures
 from tests.system.pages.conftest import DemoServer, Seen
@@ -29,7 +29,7 @@ async def test_a_representative_reads_all_measures_of_a_busy_market_and_no_name(
         people = {one.courier.courier_id async for one in olu.find_couriers()}
         people |= {job.client_id async for job in olu.find_jobs()}
     async with AsyncOperatorClient(target, "rita", wallet.token(Role.REPRESENTATIVE, "rita")) as rita:
-        while not (measures := await rita.call(GetMarketMeasuresRequest())).measures:
+        while not (measures := await rita.call(pb.GetMarketMeasuresRequest())).measures:
             earnings = find_panel(page, "Average earnings per online hour").locator("strong")
             await expect(earnings).not_to_have_text(await earnings.inner_text())  # the market has moved on
         responses = f"{measures} {await rita.policy()} {await rita.zones()}"

@@ -9,8 +9,8 @@ import grpc
 import pytest
 from playwright.async_api import Browser, Route, expect
 
-from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import pay_service_pb2_grpc as pay_rpc
+from gig.v1 import pb
 from tests.support.browser import english_texts
 from tests.support.translations import check_translated
 from tests.system.pages.charts import drawn
@@ -46,7 +46,7 @@ async def test_my_hours_pay_and_decisions_are_mine_and_equal_my_statement(demo: 
     await seen.page.get_by_text("How each amount was calculated").click()
     await expect(seen.page.locator("#pay-lines tbody tr").first).to_contain_text(re.compile("[a-z]"))
     async with grpc.aio.insecure_channel(demo.process.target) as channel:
-        request = pay_pb.GetStatementRequest(worker_id=ME)
+        request = pb.GetStatementRequest(worker_id=ME)
         statement = await pay_rpc.PayServiceStub(channel).GetStatement(
             request, metadata=demo.process.wallet.courier(ME)
         )
@@ -115,7 +115,7 @@ async def test_my_page_is_in_the_language_of_my_browser_until_i_choose_another(
 
     async with grpc.aio.insecure_channel(demo.process.target) as channel:
         get = pay_rpc.PayServiceStub(channel).GetStatement
-        request = pay_pb.GetStatementRequest(worker_id=ME)
+        request = pb.GetStatementRequest(worker_id=ME)
         english = await get(request, metadata=demo.process.wallet.courier(ME))
         french = await get(request, metadata=(*demo.process.wallet.courier(ME), ("accept-language", "fr-BE")))
     assert "base" in [line.rule for line in english.lines]
