@@ -9,7 +9,6 @@ from typing import Any
 
 import asyncpg
 
-from dispatcher.core.exhaustive import require_exhaustive
 from office.addresses.handlers import Addresses
 from office.addresses.index import MAX_CONCURRENT_QUERIES, AddressIndex
 from office.addresses.ranking import AddressSource
@@ -66,7 +65,7 @@ class OfficeHandlers:
             "TransparencyService/GetReport": Reports(runtime, self._dsn).get,
             **self._build_desk_methods(host),
         }
-        require_exhaustive(methods, OFFICE_METHODS, "handlers of the office's methods")
+        assert methods.keys() == OFFICE_METHODS, "each of the office's methods needs a handler"
         return MarketHandlers(methods, addresses.locate, source.load if isinstance(source, AddressIndex) else None)
 
     def close(self) -> None:

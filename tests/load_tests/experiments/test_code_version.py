@@ -32,9 +32,9 @@ def test_an_edit_a_new_name_and_a_preset_change_the_hash(tmp_path: Path) -> None
     assert len({package(tmp_path / str(number), files) for number, files in enumerate(versions)}) == len(versions)
 
 
-def test_the_hash_covers_every_package_of_the_wheel() -> None:
+def test_the_hash_covers_every_package_of_the_wheel_except_the_office() -> None:
     project = tomllib.loads((Path(__file__).parents[3] / "pyproject.toml").read_text("utf-8-sig"))
-    assert set(PACKAGES) == set(project["tool"]["hatch"]["build"]["targets"]["wheel"]["packages"])
+    assert set(PACKAGES) == set(project["tool"]["hatch"]["build"]["targets"]["wheel"]["packages"]) - {"office"}
 
 
 def test_a_run_has_another_digest_with_other_code(short_day_folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -14,9 +14,9 @@ import pytest
 from gig.client import AsyncCourierClient, AsyncRiderClient, CallError, JobState, Offer, ride
 from gig.v1 import pb
 from load_tests.load_generator.processes.server import ServerProcess, running_server
+from services.calls.caller import bearer
 from services.calls.methods import METHOD_TABLE
 from services.worker.office_methods import OFFICE_METHODS
-from tests.support.signing import bearer
 from tests.support.times import AT_START
 
 HIDDEN = "office defusedxml geopy mapbox_vector_tile maplibre openpyxl phonenumbers pmtiles reportlab"
