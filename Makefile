@@ -77,9 +77,8 @@ setup: $(VENV)/.ready
 # Also install Node.js, NATS, Ray and VROOM, so that every test in tests/system can run.
 setup-system: $(VENV)/.system
 
-$(VENV)/.uv: locks/uv.lock
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "Python 3.11 or newer is needed: make PYTHON=python3.12")'
-	@test -x $(VENV)/bin/pip || $(PYTHON) -m venv $(VENV)
+$(VENV)/.uv: locks/uv.lock locks/create_venv.py
+	@$(PYTHON) locks/create_venv.py $(VENV)
 	@$(VENV)/bin/pip install --quiet --disable-pip-version-check --require-hashes -r locks/uv.lock
 	@touch $@
 
@@ -168,6 +167,7 @@ lock: $(VENV)/.node
 	$(LOCK) -c locks/dev.lock --extra charts --extra postgres --extra roads --group build --group demo \
 		pyproject.toml -o locks/demo.lock
 	$(LOCK) --group uv -o locks/uv.lock
+	$(LOCK) -c locks/dev.lock --group conda -o locks/conda.lock
 	$(LOCK) --group node -o locks/node.lock
 	$(LOCK) -c locks/dev.lock --group system -o locks/system.lock
 	$(LOCK) -c locks/dev.lock --extra tracing --extra charts pyproject.toml -o locks/image.lock
@@ -176,4 +176,4 @@ lock: $(VENV)/.node
 	$(NPM) install --prefix .ci/web-tools --package-lock-only --no-audit --no-fund
 
 clean:
-	rm -rf $(VENV) .venv-audit .cache gen build dist .hypothesis .mypy_cache .pytest_cache .ruff_cache
+	rm -rf $(VENV) $(VENV)-python .venv-audit .cache gen build dist .hypothesis .mypy_cache .pytest_cache .ruff_cache

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from importlib import import_module
 from pathlib import Path
+from typing import NamedTuple
 
 from google.protobuf.descriptor import (
     Descriptor,
@@ -26,6 +28,22 @@ from services.calls.methods import METHOD_TABLE
 PACKAGE = "gig.v1"
 # Snapshots are not part of the public API.
 INTERNAL_FILES = ("snapshot",)
+EXAMPLES = Path(__file__).parents[1] / "reference/examples.md"
+_EXAMPLE = re.compile(r"""call "\$(\w+)" (\S+) '([^']*)'\n```\s+```json\n([^`]*)\n```""")
+
+
+class Example(NamedTuple):
+    """A call from the examples page. ``token`` is a shell variable's name, and the bodies are JSON."""
+
+    token: str
+    method: str
+    request: str
+    response: str
+
+
+def read_examples() -> list[Example]:
+    """Return the calls on the examples page, in order."""
+    return [Example(*groups) for groups in _EXAMPLE.findall(EXAMPLES.read_text("utf-8"))]
 
 
 def render_pages(root: Path) -> dict[str, str]:
@@ -48,8 +66,12 @@ def _render_page(stem: str, file: FileDescriptor, comments: Mapping[str, str]) -
 
 
 def _render_service(service: ServiceDescriptor, comments: Mapping[str, str]) -> Iterator[str]:
+    examples = {example.method: example for example in reversed(read_examples())}  # the first of each method
     for method in service.methods:
         yield f"## {get_method_path(method)}\n"
+        if example := examples.get(get_method_path(method)):
+            yield f"[Example](examples.md) request:\n\n```json\n{example.request}\n```\n"
+            yield f"Response, abridged:\n\n```json\n{example.response}\n```\n"
         if comment := comments.get(method.full_name):
             yield f"{comment}\n"
 

@@ -30,9 +30,9 @@ def test_every_method_has_a_section_with_its_comment_messages_and_callers(pages:
     for path, method in METHODS.items():
         page = pages[Path(method.containing_service.file.name).stem]
         assert f"\n## {path}\n" in page
-    assert "## JobService/PlaceJob\n\nPlaces a job." in pages["job_service"], (
-        "the comment of the .proto file stands under the heading"
-    )
+    assert "## JobService/CancelJob\n\nCancels a job" in pages["job_service"], "the comment follows the heading"
+    assert "## JobService/PlaceJob\n\n[Example](examples.md) request:\n\n```json\n{" in pages["job_service"]
+    assert "```\n\nPlaces a job." in pages["job_service"]
     assert "- Request: [PlaceJobRequest](job_service.md#PlaceJobRequest)\n" in pages["job_service"]
     assert "- Callers: client (about themselves), vendor (about themselves), operator\n" in pages["job_service"]
 

@@ -68,7 +68,7 @@ async def test_a_ride_is_completed_and_scraped(server: ServerProcess, http: aioh
         assert updates[-1].state == JobState.JOB_STATE_COMPLETED
 
     async with http.get("/metrics") as response:
-        assert "gig_take_rate" in await response.text()
+        assert "gig_courier_time_seconds" in await response.text()
 
 
 async def test_the_offices_methods_and_pages_are_absent(http: aiohttp.ClientSession) -> None:
@@ -76,7 +76,13 @@ async def test_the_offices_methods_and_pages_are_absent(http: aiohttp.ClientSess
         "OperationsService/ListJobs": {},
         "PayService/GetMonth": {},
         # The market has a rule for this request, but the generic write handler must not run it.
-        "OperationsService/ReverseEntry": {"requestId": "r", "operatorId": "olu", "reason": "typo", "decisionId": "d"},
+        "OperationsService/ReverseEntry": {
+            "requestId": "r",
+            "operatorId": "olu",
+            "reason": "typo",
+            "personId": "bo",
+            "sequence": 1,
+        },
     }
     for path, request in requests.items():
         assert path in OFFICE_METHODS & METHOD_TABLE.keys()
