@@ -169,7 +169,7 @@ export class StreetMap {
   /** Draw the zones as land if there are no street tiles and the viewer has permission. Resolve to whether any are. */
   async drawLand() {
     const zones = this.#base.tiles ? null : await loadZones().catch(() => null);
-    if (zones) this.setZones(zones);
+    if (zones && this.gl.getStyle()) this.setZones(zones); // the map has no style if it was removed in the meantime
     return this.#zones.features.length > 0;
   }
 

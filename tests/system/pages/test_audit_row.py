@@ -53,7 +53,7 @@ async def test_a_new_audit_result_appears_for_operators_and_representatives(
         await page.goto(f"{url}/measures?board=gig-decisions#token={server.wallet.token('representative', 'rita')}")
         await expect(row.locator(".card:visible")).to_have_count(len(FINDINGS))
         await expect(row).to_contain_text("The last audit ran 2 h")
-        await expect(pay).to_contain_text("5.2 % standard deviation")
+        await expect(pay).to_contain_text("5.2 % variation in pay")
         await expect(pay).to_contain_text("Confidence interval: 4.0 to 6.4 %")
         await expect(find_panel(page, "Offers after two declines")).to_contain_text("at most 0.7 s")
         await expect(find_panel(page, "Pay by acceptance rate")).to_contain_text("at most 2.0 %")

@@ -118,7 +118,7 @@ async def test_the_boards_follow_the_operators_own_market_on_its_clock(server: S
             for legend in await drawn.locator(".latest").evaluate_all(READ_COLOURS):
                 assert len(set(legend.values())) == len(legend), "a chart's series have different colours"
                 assert all(colours.setdefault(name, colour) == colour for name, colour in legend.items())
-            assert not re.search(r"NaN|undefined|\$window|\{|\w_\w|cannot compute", await drawn.inner_text())
+            assert not re.search(r"NaN|undefined|\$window|\{|\w_\w|couldn’t calculate", await drawn.inner_text())
             assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth")
 
         await page.reload()

@@ -286,7 +286,7 @@ async def test_an_offer_shows_the_couriers_own_time_and_a_stop_warns_of_an_appro
     phone = shift.phone
     await phone.go_online("On foot")
     job = await shift.order(dropoff={"approximate": True})
-    trip = await phone.question.get_by_role("listitem").filter(has_text="Drop-off").inner_text()
+    trip = await phone.question.get_by_role("listitem").filter(has_text="m trip").inner_text()
     await phone.accept()
     await expect(phone.stop).to_contain_text("Bakery")
     await expect(phone.stop).not_to_contain_text("isn’t on the map")

@@ -178,7 +178,7 @@ async def test_a_courier_sees_each_change_of_an_accepted_job(desk, screen, name,
     moved = pytest.approx([here[0], here[0] + 0.005])
     await bo.until(lambda message: [one.place.position.latitude for one in message.job.stops] == moved)
     form = await act(screen, "Return to the queue")
-    await expect(form).to_contain_text(re.compile(f"leaves .*{name}"))
+    await expect(form).to_contain_text(re.compile(f"unassigned from .*{name}"))
     await confirm(form)
     await bo.until(lambda message: message.HasField("courier") and not message.courier.job_ids)
     await confirm(await act(screen, "Try all couriers again"))
@@ -376,7 +376,9 @@ async def test_the_queue_shows_claims_and_passed_deadlines_and_suggests_no_resul
 async def test_a_policy_is_compared_before_it_is_published(desk, screen) -> None:
     await desk.open(screen, "?tab=policy")
     await expect(screen.locator("#policy-now")).to_contain_text("“desk”, version")
-    await expect(screen.locator("#policy-rules")).to_contain_text(re.compile(r"costs \S*\d.*pays \S*\d.*[Ss]urge"))
+    await expect(screen.locator("#policy-rules")).to_contain_text(
+        re.compile(r"costs a base rate of \S*\d.*pays a base rate of \S*\d.*[Ss]urge")
+    )
     await screen.get_by_text("Advanced").click()
     await screen.get_by_label("Changes (TOML)").fill("[offer]\nx = 1")
     await screen.get_by_role("button", name="Compare").click()
@@ -399,10 +401,10 @@ async def test_an_operator_sees_the_terms_of_a_delivery_and_settles_its_cash(des
     await bo.accept((await bo.offer()).offer_id)
 
     await desk.open(screen, f"?job={job.job_id}")
-    await expect(screen.locator("#stops > li")).to_contain_text(["stay of 5 min", "collect $35.00"])
+    await expect(screen.locator("#stops > li")).to_contain_text(["5 min stop", "collect $35.00"])
     await expect(panel.locator("dt:text-is('load') + dd")).to_have_text("2 parcels")
     shown_job = await run_gig("job", "show", job.job_id, *at(desk.process))
-    assert "Pickup: stay of 5 min 0 s\nDrop-off: $35.00 cash on delivery" in shown_job.stdout
+    assert "Pickup: 5 min stop 0 s\nDrop-off: $35.00 cash on delivery" in shown_job.stdout
 
     await confirm(await act(screen, "Mark as completed"))
     await panel.get_by_role("link", name=shop).click()

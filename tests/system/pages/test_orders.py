@@ -21,6 +21,7 @@ from gig.client.messages import to_place
 from gig.v1 import pb
 from load_tests.load_generator.processes.server import ServerProcess, running_server
 from office.imports.orders import read_orders
+from office.server import OFFICE
 from services.local.roads import prepare
 from tests.support.addresses import ALDOSA, BIXES, beside, write_villages
 from tests.support.browser import check_accessible
@@ -54,7 +55,9 @@ class Visit:
 @pytest.fixture(scope="module")
 async def served(tmp_path_factory) -> AsyncIterator[tuple[ServerProcess, AsyncOperatorClient]]:
     folder = tmp_path_factory.mktemp("villages")
-    await asyncio.to_thread(prepare, write_villages(folder / "map.osm"), folder / "map", [Profile.CAR])
+    await asyncio.to_thread(
+        prepare, write_villages(folder / "map.osm"), folder / "map", [Profile.CAR], OFFICE.write_map_files
+    )
     async with (
         running_server(AT_START, "--roads", str(folder / "map"), "--allow-private-endpoints") as server,
         AsyncOperatorClient(server.target, "olu", server.wallet.token("operator", "olu")) as client,

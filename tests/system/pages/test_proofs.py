@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 import shutil
 from base64 import b64encode
 from collections.abc import AsyncIterator
@@ -131,7 +132,7 @@ async def platform() -> AsyncIterator[Platform]:
 
 async def save(page: Page, what: str, folder: Path) -> Path:
     async with page.expect_download() as download:
-        await page.get_by_role("button", name=f"Save the {what}").click()
+        await page.get_by_role("button", name=re.compile(f"^Save .*{what}$")).click()
     await (await download.value).save_as(folder / what)
     return folder / what
 

@@ -15,6 +15,7 @@ from playwright.async_api import Browser, Locator, Page, expect
 from geo.travel.models import Profile
 from gig.client import AsyncRiderClient, JobSpec, Unavailable, delivery, place
 from gig.v1 import pb
+from office.server import OFFICE
 from services.local.roads import prepare
 from tests.support.addresses import ALDOSA, beside, write_villages
 from tests.support.browser import check_accessible
@@ -33,7 +34,9 @@ _numbers = itertools.count()
 @pytest.fixture(scope="module")
 async def desk(tmp_path_factory) -> AsyncIterator[Desk]:
     folder = tmp_path_factory.mktemp("villages")
-    await asyncio.to_thread(prepare, write_villages(folder / "map.osm"), folder / "map", [Profile.CAR])
+    await asyncio.to_thread(
+        prepare, write_villages(folder / "map.osm"), folder / "map", [Profile.CAR], OFFICE.write_map_files
+    )
     async with running_desk("--roads", str(folder / "map"), "--clock-speed", "1") as desk:
         while True:
             with suppress(Unavailable):  # after some seconds, if the index is still loading

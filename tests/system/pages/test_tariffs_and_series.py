@@ -151,7 +151,9 @@ async def test_a_repeated_order_is_skipped_changed_and_ended(window: Page, calm:
         await check_accessible(window)
         if role == "client":
             await days.first.get_by_role("button").click()
-            await expect(window.get_by_role("dialog").last).to_contain_text(re.compile(r"Job #\d+ for .* placed"))
+            await expect(window.get_by_role("dialog").last).to_contain_text(
+                re.compile(r"Job #\d+ is already booked for")
+            )
             await press(window, "Cancel the job")
             await expect(days.first).to_contain_text("skipped")
         await press(window, "Edit")

@@ -83,7 +83,7 @@ async def test_a_shift_without_a_network_ends_with_a_parcel_that_the_next_one_de
         await bo.page.get_by_label("I’ll leave them at the depot").check()
         await check_accessible(bo.page)
         await bo.tap(bo.page.get_by_role("dialog").get_by_role("button", name="Go offline"))
-        await expect(bo.page.locator("#now")).to_contain_text(f"Still open: #{job.number}.")
+        await expect(bo.page.locator("#now")).to_contain_text(f"You still have goods for #{job.number}.")
         await expect(bo.unsent).to_contain_text("3 reports are waiting")
         await bo.regain_network()
         await expect(job_row(page, job, "attention")).to_contain_text("goods waiting")

@@ -10,6 +10,7 @@ from typer.testing import CliRunner
 
 from geo.travel.models import Profile
 from load_tests.load_generator.processes.server import running_server
+from office.server import OFFICE
 from services.cli.main import app
 from services.local.roads import prepare
 from tests.support.addresses import write_villages
@@ -17,7 +18,9 @@ from tests.support.processes import exported_by
 
 
 async def test_a_prepared_map_gives_its_market_addresses(tmp_path) -> None:
-    await asyncio.to_thread(prepare, write_villages(tmp_path / "map.osm"), tmp_path / "map", [Profile.CAR])
+    await asyncio.to_thread(
+        prepare, write_villages(tmp_path / "map.osm"), tmp_path / "map", [Profile.CAR], OFFICE.write_map_files
+    )
     (markets := tmp_path / "markets.toml").write_text(f'[hills]\nroads = "{tmp_path / "map"}"\n[plain]\n', "utf-8")
     async with running_server("--markets", str(markets)) as server, aiohttp.ClientSession() as http:
 

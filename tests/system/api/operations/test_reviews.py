@@ -121,7 +121,7 @@ async def test_a_human_answers_a_contested_decision_in_writing_and_can_compensat
     assert decided.answer == "the log shows a wait at the restaurant"
 
     notice = await bo.until(lambda response: response.HasField("notice"))
-    assert "Answer: “the log shows a wait" in notice[-1].notice.text
+    assert "The reviewer wrote: “the log shows a wait" in notice[-1].notice.text
     answers = [d for d in await listed(transparency, bo.courier_id) if d.kind == pb.DECISION_KIND_CONTEST]
     assert answers[0].decider == pb.DECIDER_HUMAN
 
@@ -193,7 +193,7 @@ async def test_only_a_human_ends_an_account_and_the_worker_gets_the_reason(
     assert standing.HasField("contest_by_time")
 
     notices = await bo.until(
-        lambda response: "To contest it" in response.notice.text and "ended" in response.notice.text
+        lambda response: response.notice.HasField("contest_by_time") and "ended" in response.notice.text
     )
     assert notices[-1].notice.decision_id == standing.decision_id
 

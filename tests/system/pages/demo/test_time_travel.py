@@ -36,7 +36,7 @@ async def test_an_operator_returns_to_an_earlier_moment_and_back(demo: DemoServe
     page = seen.page
     await page.goto(f"{demo.url}/?tab=map{demo.signed_in('operator', 'ann')}")
     await shown(page, "couriers")
-    present, moment = await page.get_by_label("Time to show").evaluate(GO_BACK)
+    present, moment = await page.get_by_role("slider", name="Time to show").evaluate(GO_BACK)
     await expect(page.locator("#past-time")).not_to_have_text(re.compile("…|reading|now"))
     await expect(page.locator("#past-error")).to_have_text("")
     then = int(await page.evaluate("document.body.dataset.sequence"))
@@ -44,7 +44,7 @@ async def test_an_operator_returns_to_an_earlier_moment_and_back(demo: DemoServe
     assert float(await page.evaluate("document.body.dataset.past")) == moment
     assert await shown(page, "couriers")
     await expect(page.locator("#now-title")).to_have_text(re.compile("^At "))
-    await page.get_by_label("Time to show").press("ArrowRight")
+    await page.get_by_role("slider", name="Time to show").press("ArrowRight")
     await expect(page.locator("body")).to_have_attribute("data-past", str(moment + 60))
     await page.get_by_role("button", name="Back to now").click()
     await expect(page.locator("body")).not_to_have_attribute("data-sequence", str(then))

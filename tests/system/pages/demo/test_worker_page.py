@@ -93,7 +93,7 @@ async def test_my_page_is_in_the_language_of_my_browser_until_i_choose_another(
         await expect(page.locator("#pay-lines")).to_contain_text(re.compile(r"\d,\d\d\s\$/km"))
         await expect(page.locator("#floor")).to_contain_text("für Ihre Onlinezeit mindestens 16,50 $ pro Stunde")
         await expect(page.locator("#measures")).to_contain_text("Auslastung")
-        await expect(page.locator("#standing")).to_contain_text("Zugang")
+        await expect(page.locator("#standing")).to_contain_text("Ihr Konto")
         await expect(page.locator("html")).to_have_attribute("lang", "de")
         await page.locator("#my-hours > summary").click()
         await page.locator("#my-decisions > summary").click()
