@@ -1,5 +1,5 @@
 // Line and stacked area charts. We label the axes ourselves, because Plotly supports neither time zones nor our units.
-import { figure } from "/assets/shared/charts.js";
+import { escapeLabel, figure } from "/assets/shared/charts.js";
 import { $, colour } from "/assets/shared/elements.js";
 import { dayAndMonth, dayAndTime, localTime, moment, typedTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
@@ -86,11 +86,11 @@ function buildTrace({ kind, format }, line, times, run) {
   return kind === "stack" ? { ...trace, stackgroup: `from ${run[0]}`, fillcolor: translucent(line.colour) } : trace;
 }
 
-/** Return a policy marker's label. Plotly would interpret HTML tags and entities in it. */
+/** Return a policy marker's label. */
 function labelOf(version, note) {
   if (!note) return gettext("policy {version}", { version });
   const short = note.length > MAX_LABEL ? `${note.slice(0, MAX_LABEL - 1)}…` : note;
-  return short.replaceAll("&", "&amp;").replaceAll("<", "&lt;");
+  return escapeLabel(short);
 }
 
 function buildMarks({ limit }, policies, policyNotes) {

@@ -118,3 +118,6 @@ export function parts(id, rows, sentence) {
     sentence,
   );
 }
+
+/** Escape a label, because Plotly interprets HTML tags and entities in it. */
+export const escapeLabel = (text) => text.replaceAll("&", "&amp;").replaceAll("<", "&lt;");

@@ -38,7 +38,13 @@ UNBOUNDED = {
     "CPU: {{role}}",  # a process can use several cores
 }
 # The logs have no promised times and no process metrics. Each of these divides a part of one counter by the whole.
-NO_DATA = {"On-time rate", "Highest error rates: {{method}}", "Prices by source: {{source}}", "Prices by source: total"}
+NO_DATA = {
+    "Cancellations by area: {{area}}",
+    "On-time rate",
+    "Highest error rates: {{method}}",
+    "Prices by source: {{source}}",
+    "Prices by source: total",
+}
 # These come from process gauges that are either 0 or 1.
 NO_DATA |= {"Server and database availability: server", "Server and database availability: database"}
 # These come from a process's counter of busy seconds.

@@ -404,7 +404,7 @@ async def test_an_operator_sees_the_terms_of_a_delivery_and_settles_its_cash(des
     await expect(screen.locator("#stops > li")).to_contain_text(["5 min stop", "collect $35.00"])
     await expect(panel.locator("dt:text-is('load') + dd")).to_have_text("2 parcels")
     shown_job = await run_gig("job", "show", job.job_id, *at(desk.process))
-    assert "Pickup: 5 min stop 0 s\nDrop-off: $35.00 cash on delivery" in shown_job.stdout
+    assert "Pickup: stay of 5 min 0 s\nDrop-off: $35.00 cash on delivery" in shown_job.stdout
 
     await confirm(await act(screen, "Mark as completed"))
     await panel.get_by_role("link", name=shop).click()

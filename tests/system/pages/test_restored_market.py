@@ -20,7 +20,7 @@ from tests.system.pages.phone import phone_with
 from tests.system.pages.test_courier_page import POLICY, TRIP_DEGREES
 from tests.system.pages.test_proofs import gig, proved_pay, save
 
-RESTORED = "a backup was restored"
+RESTORED = "it was restored from a backup"
 
 
 @pytest.fixture

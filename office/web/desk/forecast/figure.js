@@ -1,4 +1,5 @@
 // Builds the forecast chart.
+import { escapeLabel } from "/assets/shared/charts.js";
 
 // The maximum number of heat map rows. The largest areas are shown.
 const MAX_ROWS = 15;
@@ -9,9 +10,6 @@ const HEAT = [
   [1, JOBS_COLOUR],
 ];
 const GRID = "rgba(128,128,128,0.35)";
-
-// Escape labels, because Plotly interprets HTML tags in them.
-const plain = (text) => text.replaceAll("&", "&amp;").replaceAll("<", "&lt;");
 
 /**
  * Return the Plotly data and layout for a GetForecastResponse: hourly jobs and couriers for one `forecast`, and a heat
@@ -44,7 +42,7 @@ export function forecastFigure(week, forecast, timeZone, gettext = (text) => tex
     name: "",
     yaxis: "y3",
     z: areas.map((area) => area.jobs),
-    y: areas.map((area) => plain(area.area)),
+    y: areas.map((area) => escapeLabel(area.area)),
     customdata: areas.map(() => labels),
     hovertemplate: "%{y}, %{customdata}: %{z}",
     colorscale: HEAT,
