@@ -5,7 +5,6 @@ one from conda-forge into FOLDER-python.
 """
 
 import re
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -50,7 +49,6 @@ def read_version(python):
 def download_python(prefix):
     """Install Python from conda-forge and return its path. Raises CalledProcessError."""
     print(f"Python {read_version(sys.executable)} is not supported, so installing {DOWNLOADED_VERSION} into {prefix}.")
-    shutil.rmtree(prefix, ignore_errors=True)
     with tempfile.TemporaryDirectory() as scratch:
         python = f"{scratch}/bin/python"
         for command in (
@@ -79,7 +77,8 @@ def main(folder):
             f"Install Python {supported[0]} to {supported[-1]}, then run: make PYTHON=/path/to/python"
         )
 
-    sys.exit(subprocess.call([str(python), "-m", "venv", "--clear", str(folder)]))
+    replace = ["--clear"] if (folder / "pyvenv.cfg").exists() else []  # never empty any other folder
+    sys.exit(subprocess.call([str(python), "-m", "venv", *replace, str(folder)]))
 
 
 if __name__ == "__main__":

@@ -273,9 +273,9 @@ def explain_surge(job_surge: pb.JobSurge, fare: pb.Price, language: Language = E
     """Explain to a client how surge changes the fare."""
     difference = fare.total.minor_units - job_surge.base_fare_minor_units
     if difference >= 0:
-        message = N_("Surge adds {amount}, so your fare is {multiplier} of the normal price.")
+        message = N_("Surge adds {amount} to your fare (surge level: {multiplier}).")
     else:
-        message = N_("Dynamic pricing takes {amount} off your fare ({multiplier} of the normal price).")
+        message = N_("Dynamic pricing takes {amount} off your fare (price level: {multiplier}).")
     amount = quantities.format_amount(abs(difference), fare.total.currency_code, language)
 
     origin = format_record_reason(job_surge, language)

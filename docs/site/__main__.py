@@ -53,6 +53,7 @@ def main() -> int:
     errors = list(find_broken_links(SITE, ROOT))
     for error in errors:
         print(f"docs: {error}", file=sys.stderr)
+    print(f"To read the site, run: python3 -m http.server --directory {SITE}")
     return 1 if errors else 0
 
 

@@ -75,7 +75,7 @@ def build_assumptions_section(assumptions: Sequence[str]) -> Section:
 
 def _describe_shifts(experiment: Experiment, trace: Trace, findings: Findings | None) -> Iterator[str]:
     model = experiment.behaviour.couriers.shifts
-    effect = "Waits, hourly earnings, utilisation and unpaid time rest on this. Add recorded shifts to the trace, or"
+    effect = "Waits, hourly earnings, utilisation and unpaid time depend on this. Add recorded shifts to the trace, or"
     chains = model.get_active_chains()
     if chains is None:
         fleet = model.couriers or f"enough for {100 * model.utilisation:.0f} % utilisation in the busiest hour"
@@ -130,7 +130,7 @@ def _describe_speeds(experiment: Experiment, trace: Trace) -> Iterator[str]:
         speed = "the road network's speeds, without traffic" if experiment.roads else f"{SPEED_MPS} m/s (20 km/h)"
         yield (
             f"Speeds: cars drive at {speed}, because the trace has fewer than {MIN_TRIPS} trip durations. Times,"
-            " distances, prices and earnings rest on this. Add recorded_pickup_time and recorded_dropoff_time."
+            " distances, prices and earnings depend on this. Add recorded_pickup_time and recorded_dropoff_time."
         )
     yield from (f"Speeds: {warning}" for warning in find_unfitted_hours(trace, trace))
 
@@ -146,5 +146,5 @@ def _describe_tariffs(experiment: Experiment, trace: Trace) -> Iterator[str]:
     first_step = f"Add {' and '.join(columns[name] for name in missing)} to the trace, run" if missing else "Run"
     yield (
         f"Tariff: the policy {baseline.name} sets {' and '.join(unfitted)} without a fit to records. Earnings and the"
-        f" take rate rest on this. {first_step} gig calibrate, and pass its policy.toml as --policy."
+        f" take rate depend on this. {first_step} gig calibrate, and pass its policy.toml as --policy."
     )

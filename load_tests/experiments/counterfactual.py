@@ -298,6 +298,7 @@ def counterfactual(
             _report_repricing(preview, policy or ", ".join(change or []), rules, out, as_json)
             return
 
+    typer.echo(f"Simulating, because repricing cannot cover {', '.join(reasons)}.", err=True)
     with exit_on_trace_error(), open_workers(processes, ray) as workers:
         folder, trace = copy_trace(log, out, "log", ReadOptions())
         rules = _with_matcher(rules, matchers or [])

@@ -63,7 +63,7 @@ class Position(Filter):
 
     number = EligibilityFilter.POSITION
     why_job_waits = "with an outdated location or an unreachable phone"
-    why_no_offer = "your phone could not be reached, or your last position was too old"
+    why_no_offer = "your phone was unreachable or your location was out of date"
 
 
 class Vehicle(CapabilityFilter):
@@ -71,7 +71,7 @@ class Vehicle(CapabilityFilter):
 
     number = EligibilityFilter.VEHICLE
     why_job_waits = "with the wrong type of vehicle"
-    why_no_offer = "the job needs another type of vehicle"
+    why_no_offer = "the job needs a different type of vehicle"
     constraint = Constraint("vehicle", "the job needs a different type of vehicle")
 
     def needs(self) -> Ints:
@@ -98,7 +98,7 @@ class Zone(CapabilityFilter):
 
     number = EligibilityFilter.ZONE
     why_job_waits = "with a vehicle that isn't allowed in the zone"
-    why_no_offer = "a zone does not allow your vehicle"
+    why_no_offer = "your vehicle isn't allowed in a zone on the route"
     constraint = Constraint("zone", "the courier's vehicle isn't allowed in a zone on the route")
 
     def matters(self) -> bool:
@@ -176,7 +176,7 @@ class Queue(Filter):
 
     number = EligibilityFilter.QUEUE
     why_job_waits = "not next in the pickup zone's queue"
-    why_no_offer = "other couriers were ahead of you in the queue of the pickup's zone"
+    why_no_offer = "other couriers were ahead of you in the zone's queue"
 
 
 class Reach(ArrivalFilter):
@@ -208,7 +208,7 @@ class Declined(ExclusionFilter):
 
     number = EligibilityFilter.DECLINED
     why_job_waits = "who recently declined, missed or lost this job"
-    why_no_offer = "you had declined it, not answered its offer or no longer had it, and the policy's wait was not over"
+    why_no_offer = "you had recently declined, missed or lost this job"
     constraint = EXCLUDED
 
 
@@ -217,7 +217,7 @@ class Destination(PairFilter):
 
     number = EligibilityFilter.DESTINATION
     why_job_waits = "heading in a different direction"
-    why_no_offer = "the job does not end nearer to your destination"
+    why_no_offer = "the job wasn't on the way to your destination"
 
     def matters(self) -> bool:
         return bool(np.count_nonzero(self._has_destination))
@@ -343,7 +343,7 @@ class Promise(PickupFilter, RouteFilter):
 
     number = EligibilityFilter.PROMISE
     why_job_waits = "who would miss a time promised to this or another client"
-    why_no_offer = "you could not have kept the promises to this client or to your other clients"
+    why_no_offer = "you would have been late for this job or one of your others"
     latest = Constraint("latest", "{amount:.0f} s after the latest allowed time")
     promise = Constraint("promise", "{amount:.0f} s after the promised time")
     ride = Constraint("ride", "the ride takes {amount:.0f} s longer than allowed")
@@ -476,7 +476,7 @@ class Truncated(Filter):
 
     number = EligibilityFilter.TRUNCATED
     why_job_waits = "not checked because matching ran out of time"
-    why_no_offer = "the round ran out of time before it compared you"
+    why_no_offer = "matching ran out of time"
 
 
 def _build_registry(*kinds: type[Filter]) -> dict[EligibilityFilter, type[Filter]]:

@@ -15,6 +15,7 @@ from gig.v1 import pb
 from services.calls.call import Call
 from services.calls.contract import METHODS
 from services.calls.errors import FailedCall, with_reason
+from services.worker.host.idempotency import build_request_key
 from services.worker.market_host import MarketHost
 
 OFFICE_METHODS = frozenset(
@@ -74,6 +75,7 @@ def find_places_to_geocode(call: Call[Any]) -> list[tuple[str, pb.Place]]:
     places = []
     for path, place in find_messages_with_paths(call.request, pb.Place):
         if place.address and place.HasField("position"):
+            build_request_key(call)  # so that retries are recognised by the request as it was sent
             place.label = place.label or place.address
             place.ClearField("address")
         elif place.address:

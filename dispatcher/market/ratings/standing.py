@@ -45,7 +45,7 @@ _TEXTS: dict[StandingCause, tuple[str, str, str]] = require_exhaustive(
             "%",
         ),
         StandingCause.SAFETY_REPORTS: (
-            N_("the number of safety reports reached the limit of {limit}"),
+            N_("the safety reports add up to {value} (the limit is {limit})"),
             ".0f",
             "g",
         ),

@@ -114,7 +114,7 @@ export function updateQuestions() {
 
 /** @param {api.Offer} offer */
 function reasonLine({ offerId, assigned }) {
-  const line = assigned ? gettext("Assigned to you.") : gettext("No penalty for declining.");
+  const line = assigned ? gettext("Assigned to you.") : gettext("You’re free to decline.");
   const summary = el("summary", {}, line, " ", el("span", {}, gettext("Why me?")));
   return el("div", { class: "quiet" }, el("details", { class: "why" }, summary, el("p", { "data-offer": offerId })));
 }
@@ -247,7 +247,7 @@ export function offerCard(offer, hasAnswers) {
     ...(hasAnswers ? answersInCard(offer) : []),
     factList([
       [gettext("To pickup"), leg(pickupDistanceMetres, pickupDuration)],
-      [gettext("Finish by"), shortTime(plan?.at(-1).expectedTime)],
+      [gettext("Estimated finish"), shortTime(plan?.at(-1).expectedTime)],
     ]),
     ...(isTour ? [offeredTour(offer)] : jobs.map((job) => offeredJob(job, jobs.length === 1, plan))),
     offerMap(jobs),

@@ -21,15 +21,15 @@ export function codeField() {
   const input = el("input", {
     class: "code",
     inputmode: "numeric",
-    pattern: "[0-9]{6}",
-    maxlength: 6,
+    pattern: "[0-9]{3} ?[0-9]{3}", // the tracking page shows the code in two groups
+    maxlength: 7,
     autocomplete: "off",
     required: true,
     autofocus: true,
   });
   return {
     element: field(gettext("Code"), input, gettext("Ask for the 6-digit code at this stop.")),
-    read: () => input.value,
+    read: () => input.value.replace(" ", ""),
   };
 }
 

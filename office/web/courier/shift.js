@@ -341,7 +341,7 @@ function showClosed({ offerId, outcome }) {
     notify(
       isHourly()
         ? gettext("You didn’t confirm a job in time, so it went back to dispatch.")
-        : gettext("An offer expired. There’s no penalty."),
+        : gettext("An offer expired."),
     );
   if (outcome === "OFFER_OUTCOME_WITHDRAWN" && isOnline())
     notify(

@@ -127,7 +127,7 @@ def _job_failed(body: pb.JobFailed) -> CourierMessage:
         return None
 
     amount = sum_earnings(body.postings, body.courier_id)
-    text = sentences.explain_lost_contact(body, amount)
+    text = f"{sentences.explain_lost_contact(body, amount)} You can appeal this decision."
     return body.courier_id, Message(notice=pb.Notice(text=text, decision_id=body.decision_id))
 
 
@@ -137,7 +137,7 @@ def _reported_late(body: pb.WorkReportedLate) -> CourierMessage:
 
 
 def _standing_changed(body: pb.StandingChanged) -> CourierMessage:
-    text = sentences.explain_standing(body.change)
+    text = f"{sentences.explain_standing(body.change)} You can appeal this decision."
     notice = pb.Notice(text=text, decision_id=body.decision_id, contest_by_time=body.contest_by_time)
     return body.change.person_id, Message(notice=notice)
 
@@ -148,7 +148,7 @@ def _rating_revised(body: pb.RatingRevised) -> CourierMessage:
 
 
 def _progress_flagged(body: pb.ProgressFlagged) -> CourierMessage:
-    text = f"{describe_flag(body.flag)} {describe_consequence(body.flag)}"
+    text = f"{describe_flag(body.flag)} {describe_consequence(body.flag)} You can add your own statement."
     return body.flag.courier_id, Message(notice=pb.Notice(text=text, decision_id=body.decision_id))
 
 

@@ -117,6 +117,13 @@ async def test_a_repeated_order_finds_its_job_while_the_geocoder_is_down(rider, 
         await rider.place(ride(HOUSE, HOSPITAL))
 
 
+async def test_a_retry_is_compared_with_the_request_as_it_was_sent(rider) -> None:
+    position = pb.Position(latitude=ALDOSA[0], longitude=ALDOSA[1])
+    await rider.place(ride(pb.Place(position=position, label="Home", address="A"), HOSPITAL), request_id="sent")
+    with raises_reason("REQUEST_ID_REUSED"):
+        await rider.place(ride(pb.Place(position=position, label="Home", address="B"), HOSPITAL), request_id="sent")
+
+
 async def test_a_market_without_addresses_says_what_to_do(pool, postgres, tmp_path) -> None:
     async with (
         hand_market(pool, postgres, tmp_path, policy.load("plain")) as market,

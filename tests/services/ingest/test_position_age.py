@@ -119,7 +119,7 @@ async def test_a_courier_learns_that_a_stale_position_kept_them_out_of_a_round(s
         request = pb.ExplainNoOfferRequest(courier_id="bo", job_id=job_id)
         why = await market.transparency.ExplainNoOffer(request, metadata=caller("courier", "bo"))
         assert [one.gate for one in why.rounds] == [pb.ELIGIBILITY_FILTER_POSITION]
-        assert why.rounds[0].sentence.endswith("your last position was too old.")
+        assert why.rounds[0].sentence.endswith("your location was out of date.")
 
 
 async def test_polling_keeps_a_courier_online_but_does_not_refresh_the_position(serve) -> None:

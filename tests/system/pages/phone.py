@@ -78,7 +78,7 @@ class Phone:
         await button.tap()
         dialog = self.page.get_by_role("dialog")
         if "a code" in needs:
-            await dialog.get_by_label("Code").fill(code)
+            await dialog.get_by_label("Code").fill(f"{code[:3]} {code[3:]}")  # as the tracking page shows it
         elif "a photo" in needs:
             photo = io.BytesIO()
             Image.new("RGB", PHOTO_SIZE, "brown").save(photo, "JPEG")

@@ -132,7 +132,7 @@ async def platform() -> AsyncIterator[Platform]:
 
 async def save(page: Page, what: str, folder: Path) -> Path:
     async with page.expect_download() as download:
-        await page.get_by_role("button", name=re.compile(f"^Save .*{what}$")).click()
+        await page.get_by_role("button", name=re.compile(f"^Save .*{what}")).click()
     await (await download.value).save_as(folder / what)
     return folder / what
 

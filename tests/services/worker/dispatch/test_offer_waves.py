@@ -125,7 +125,7 @@ async def test_an_acceptance_that_fails_the_check_is_refused_and_the_courier_lea
         notice = await closed(couriers["bo"])
         assert (notice.outcome, notice.reason) == (
             pb.OFFER_OUTCOME_WITHDRAWN,
-            "a zone does not allow your vehicle",
+            "your vehicle isn't allowed in a zone on the route",
         )
         assert (await job_of(market, job_id)).state == pb.JOB_STATE_OFFERED
         for courier in couriers.values():

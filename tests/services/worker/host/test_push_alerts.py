@@ -133,7 +133,7 @@ async def test_a_phone_gets_no_offer_until_it_can_be_reached(bo: Bo, by: str) ->
     assert market.host.positions.get_live_position("bo").unreachable
     request = pb.ExplainNoOfferRequest(courier_id="bo", job_id=job.job_id)
     why = await market.transparency.ExplainNoOffer(request, metadata=caller("operator", "olu"))
-    assert "your phone could not be reached" in why.rounds[0].sentence
+    assert "your phone was unreachable" in why.rounds[0].sentence
     if by == "call":
         await market.couriers.GetCourier(pb.GetCourierRequest(courier_id="bo"))
     else:
