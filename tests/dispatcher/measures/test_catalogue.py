@@ -11,8 +11,8 @@ from dispatcher.measures.declaration import Family, Measure, Metric, measure
 from dispatcher.measures.units import COMMON_PARTS, Unit
 from tests.sizes import Size
 
-# Measures with values that need several weeks, or consequences for clients.
-PARTLY_EMPTY = {"exits", "promise_hit_rate", "rating_asymmetry"}
+# Measures with values that need several weeks, consequences for clients, or couriers who stay idle during surge.
+PARTLY_EMPTY = {"exits", "nudges", "promise_hit_rate", "rating_asymmetry"}
 JARGON = re.compile(r"\b([pP]\d+w?|sd|minor units|sqrt|ln|log2)\b|[_/|²=×≤]")
 
 

@@ -182,7 +182,7 @@ def test_rows_are_merged_by_their_keys_and_keep_the_order_that_the_desk_chose(ba
     expected = {name: their if our == old else our for name, (old, our, their) in amounts.items()}
     result = {fare.name: fare.base for fare in merged.fares}
     assert result == {name: amount for name, amount in expected.items() if amount}
-    if not has_moved(ours):
+    if result and not has_moved(ours):  # deleting the last row is a conflict, as a policy needs a fare
         assert not conflicts
         assert [name for name in result if name in theirs] == [name for name in theirs if name in result]
 

@@ -39,7 +39,7 @@ from tests.support.logs import violations
 
 @pytest.fixture(scope="module")
 def rush(size: Size) -> Trace:
-    return generate_day(size(30, 80), size(10, 20), seed=5, hours=size((17, 18), (17, 19)))
+    return generate_day(size(30, 120), size(10, 20), seed=5, hours=size((17, 18), (17, 19)))
 
 
 def log_of(rush: Trace, policy: str, behaviour: str = "lively", **plugins: Any) -> list[pb.Event]:

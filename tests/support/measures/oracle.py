@@ -296,7 +296,7 @@ def compute_top_up(part: Part) -> dict[str, float | None]:
 
 def compute_below_floor(part: Part) -> dict[str, float] | None:
     rates = compute_rates(part, min_h=1).values()
-    floor = part.diary.policies[-1][1].work.floor_per_hour
+    floor = 0.999 * part.diary.policies[-1][1].work.floor_per_hour  # the measure allows 0.1 % for rounding
     return {"gross": np.mean([rate < floor for rate in rates])} if rates else None
 
 

@@ -7,15 +7,25 @@ from collections import Counter
 import numpy as np
 import pytest
 
+from dispatcher import policy
+from dispatcher.core.messages import copy_message
 from dispatcher.core.times import HOUR_US
-from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.governmentality.nudges import nudges
+from dispatcher.measures.report import compute_reading
 from gig.v1 import pb
+from load_tests.simulation.busy_market import BusyMarket
 from tests.dispatcher.measures.recomputed import Day
 
 
 @pytest.mark.full
-def test_followed_nudges_and_earnings_afterwards(day: Day, reading: Reading) -> None:
+def test_followed_nudges_and_earnings_afterwards(monkeypatch: pytest.MonkeyPatch) -> None:
+    # Surge is local and starts early, so that some nudges end before the courier gets a job.
+    eager = policy.apply_changes(policy.load("city"), "surge.radius_metres = 700\nsurge.balance = 0.1")
+    eager.nudges.valid_for.FromSeconds(180)
+    monkeypatch.setattr(policy, "load", lambda _name: copy_message(eager))
+    day = Day(BusyMarket(couriers=40, jobs_an_hour=120, hours=1.5).run())
+    reading = compute_reading(day.log)
+
     names = {n: name.removeprefix("NUDGE_OUTCOME_").lower() for name, n in pb.NudgeOutcome.items()}
     closed = [(at, body.courier_id, names[body.outcome]) for at, body in day.bodies("nudge_closed")]
     found = nudges(reading)
