@@ -191,7 +191,7 @@ def test_many_rounds_are_summarised() -> None:
         harness.round()
     answer = why(harness, "bo")
     assert answer.rounds_in_all == 5
-    assert "you were offered the job (1×); you had declined it" in answer.sentence
+    assert "you were offered the job (1×); you had recently declined" in answer.sentence
     assert "(4×). Most recently:" in answer.sentence
 
 
