@@ -191,7 +191,8 @@ def _keep_past_wait(job: pb.Job, stops: list[pb.JobStop], now_us: int) -> None:
     """If a change cuts short the wait for a time window, open the next stop's window now so the wait is still paid."""
     next_index = count_passed_stops(job)
     old_us = max(timestamp_us(stop.after) for stop in get_route(job)[next_index:])
-    new_us = max(timestamp_us(stop.after) for stop in stops[next_index:])
+    # The new route is too short if it leaves out a reached stop, which the caller rejects later.
+    new_us = max((timestamp_us(stop.after) for stop in stops[next_index:]), default=old_us)
     if new_us < min(old_us, now_us):
         set_time(stops[next_index].after, min(old_us, now_us))
 
