@@ -157,3 +157,11 @@ def test_a_moved_door_gets_the_best_place_in_the_route() -> None:
     assert queries.courier(harness.market, "bo").plan[-1].job_id == "job"
     operator_edits(harness, spec=order(harness, dropoff=place_at((THERE[0] - 0.001, THERE[1] - 0.001))))
     assert queries.courier(harness.market, "bo").plan[-1].job_id == "other"
+
+
+def test_an_order_cannot_leave_out_a_served_stop() -> None:
+    harness = assigned()
+    harness.progress("PICKED_UP")
+    harness.progress("COMPLETED", stop=1, code=harness.code(1))
+    with pytest.raises(WrongState, match="already reached a stop"):
+        quote(harness, spec=order(harness, stops=[]))
