@@ -63,5 +63,7 @@ class ReservationRules(Model):
             assert queries.reserved_jobs(restored, name) == queries.reserved_jobs(market, name)
         made = {event.reservation_offered.offer.offer_id for event in log}
         ended = {event.reservation_answered.offer_id for event in log}
-        assert made - ended == {offer.offer_id for offer in self._offers_to_reserve()}
+        # An operator can offer a job to a courier who has never been online, and whom queries.couriers omits.
+        names = {event.reservation_offered.offer.courier_id for event in log}
+        assert made - ended == {offer.offer_id for name in names for offer in queries.reservation_offers(market, name)}
         super().teardown()
