@@ -24,6 +24,11 @@ class ReservationRules(Model):
         market = self.harness.market
         return [offer for name in queries.couriers(market) for offer in queries.reservation_offers(market, name)]
 
+    def _names(self) -> set[str]:
+        """Return the IDs of all couriers. An operator can reserve a job for one who has never been online."""
+        offered = (event.reservation_offered.offer.courier_id for event in self.harness.log)
+        return {*queries.couriers(self.harness.market), *filter(None, offered)}
+
     def answer_one(self, offers: list[pb.Offer], chance: Random) -> None:
         """Answer one of these offers, mostly with yes."""
         for offer in chance.sample(offers, min(len(offers), 1)):
@@ -51,7 +56,7 @@ class ReservationRules(Model):
     @invariant()
     def one_courier_holds_each_reserved_job(self) -> None:
         market = self.harness.market
-        held = (job.job_id for name in queries.couriers(market) for job in queries.reserved_jobs(market, name))
+        held = (job.job_id for name in self._names() for job in queries.reserved_jobs(market, name))
         assert Counter(held) == Counter(job.job_id for job in self._reserved())
 
     def teardown(self) -> None:
@@ -59,11 +64,11 @@ class ReservationRules(Model):
         market = self.harness.market
         log = self.harness.log
         restored = Market.restore(market.snapshot())
-        for name in queries.couriers(market):
+        for name in self._names():
             assert queries.reserved_jobs(restored, name) == queries.reserved_jobs(market, name)
         made = {event.reservation_offered.offer.offer_id for event in log}
         ended = {event.reservation_answered.offer_id for event in log}
-        # An operator can offer a job to a courier who has never been online, and whom queries.couriers omits.
-        names = {event.reservation_offered.offer.courier_id for event in log}
-        assert made - ended == {offer.offer_id for name in names for offer in queries.reservation_offers(market, name)}
+        assert made - ended == {
+            offer.offer_id for name in self._names() for offer in queries.reservation_offers(market, name)
+        }
         super().teardown()
