@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, duration_us, timestamp_us
 from dispatcher.ledger import journal, wages
 from dispatcher.market.couriers.late_clocking import build_ended_shift
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import SILENT, build_release_event
+from dispatcher.market.job_model.loads import compute_peak_load, to_amounts
 from dispatcher.market.reservations.decide import end_confirmed
 from dispatcher.market.rounds.offers import build_withdrawal
 from dispatcher.market.shared.queue_rules import leave_zone_queues
@@ -34,10 +36,21 @@ def get_picked_up_job_ids(state: MarketState, courier: pb.Courier) -> list[str]:
 
 
 def begin_shift(state: MarketState, online: pb.CourierOnline, drafts: Drafts) -> None:
-    """Bring a courier online, and resume delivery of any goods kept since their last shift."""
+    """Bring a courier online, and resume delivery of any goods kept since their last shift.
+
+    Raises WrongState if the courier has changed to a vehicle that is too small for those goods.
+    """
     drafts.add(courier_online=online)
-    if online.courier_id in state.couriers:
-        draft_keeping(online.courier_id, state.couriers[online.courier_id].job_ids, NOBODY_KEEPS, drafts)
+    courier = state.couriers.get(online.courier_id)
+    if courier is None or not courier.job_ids:
+        return
+
+    needed = compute_peak_load((state.jobs[job_id] for job_id in courier.job_ids), courier.plan)
+    limits = zip(needed, to_amounts(courier.profile.capacity), to_amounts(online.profile.capacity), strict=True)
+    if any(capacity < min(load, old_capacity) for load, old_capacity, capacity in limits):
+        text = "this vehicle is too small for the goods you still have: choose a larger one, or call an operator"
+        raise WrongState("NO_ROOM", text, courier_id=online.courier_id)
+    draft_keeping(online.courier_id, courier.job_ids, NOBODY_KEEPS, drafts)
 
 
 def draft_keeping(courier_id: str, job_ids: Iterable[str], keeper: pb.GoodsKeeper.ValueType, drafts: Drafts) -> None:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from functools import reduce
 from itertools import accumulate
 from operator import add, attrgetter, sub
 
@@ -12,7 +13,7 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.times import duration_us, timestamp_us
 from dispatcher.market.job_model.orders import get_spec_path
 from dispatcher.market.job_model.schedule import Leg, get_priced_legs, set_legs
-from dispatcher.market.job_model.stops import FIRST, HANDOVER, LAST, get_route
+from dispatcher.market.job_model.stops import FIRST, HANDOVER, LAST, StopKey, get_route, to_stop_key
 from gig.v1 import pb
 from matching.loads import LOAD_FIELDS, NO_LOAD, Amounts
 
@@ -60,6 +61,18 @@ def compute_max_load(job: pb.Job) -> pb.Load:
 
     loads = accumulate(compute_load_changes(job), _add)
     return _to_load(tuple(map(max, zip(*loads, strict=True))))
+
+
+def compute_peak_load(jobs: Iterable[pb.Job], plan: Iterable[pb.PlanStop]) -> Amounts:
+    """Return the most that a courier with these jobs carries in each dimension, now or after any stop of the plan."""
+    changes = {
+        StopKey(job.job_id, stop.stop_id, stop.purpose): change
+        for job in jobs
+        for stop, change in zip(get_route(job), compute_load_changes(job), strict=True)
+    }
+    planned_changes = [changes.pop(to_stop_key(stop)) for stop in plan]
+    aboard = reduce(_add, changes.values(), NO_LOAD)
+    return tuple(map(max, zip(*accumulate(planned_changes, _add, initial=aboard), strict=True)))
 
 
 def check_loads(job: pb.Job) -> None:

@@ -162,3 +162,17 @@ def test_no_price_tells_a_client_exactly_where_a_shift_has_ended(is_kept) -> Non
         quote(harness, to={"place": place_at(north(9000))}, seen=home).after.fare.total.minor_units for home in homes
     }
     assert len(fares) == (1 if is_kept else 2)
+
+
+def test_the_next_shift_needs_a_vehicle_with_room_for_the_kept_goods() -> None:
+    harness = MarketHarness()
+    harness.online()
+    harness.place(kind="JOB_KIND_DELIVERY", load={"parcels": 3})
+    assign(harness, mode=AGREED)
+    harness.progress("PICKED_UP")
+    harness.do(ENDS["courier"][0])
+
+    with pytest.raises(WrongState, match="too small for the goods"):
+        harness.online(capacity={"parcels": 2})
+    harness.online(capacity={"parcels": 3})
+    assert harness.progress("COMPLETED")
