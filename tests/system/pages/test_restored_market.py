@@ -20,8 +20,6 @@ from tests.system.pages.phone import phone_with
 from tests.system.pages.test_courier_page import POLICY, TRIP_DEGREES
 from tests.system.pages.test_proofs import gig, proved_pay, save
 
-RESTORED = "it was restored from a backup"
-
 
 @pytest.fixture
 async def site(tmp_path: Path) -> AsyncIterator[DemoServer]:
@@ -78,10 +76,10 @@ async def test_a_restore_is_named_and_a_courier_whom_it_signs_out_can_prove_the_
         await server.start()
 
         warned = await gig(*witness)
-        assert (warned.exit_code, RESTORED in warned.stderr) == (1, True), warned.stderr
+        assert (warned.exit_code, "a backup was restored" in warned.stderr) == (1, True), warned.stderr
         await phone.page.goto(f"{site.url}/courier")
         await expect(phone.page.locator("#no-access")).to_be_visible()
         await phone.page.keyboard.press("Escape")  # closes the dialog that asks for a sign-in
         assert await proved_pay(await save(phone.page, "receipts", tmp_path)) == job.pay.total.minor_units
         await phone.page.goto(await invite("courier", "bo"))
-        await expect(phone.page.locator("#log-warnings")).to_contain_text(RESTORED)
+        await expect(phone.page.locator("#log-warnings")).to_contain_text("it was restored from a backup")
