@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection
-from operator import sub
+from operator import add
 
 from google.protobuf.message import Message
 from hypothesis.stateful import RuleBasedStateMachine, invariant, run_state_machine_as_test
@@ -20,7 +20,7 @@ from dispatcher.ledger.ledger_check import LedgerCheck
 from dispatcher.log.privacy.erasure import redact
 from dispatcher.log.verification import LogChecker
 from dispatcher.market import Market, queries
-from dispatcher.market.job_model.loads import compute_load_changes
+from dispatcher.market.job_model.loads import compute_load_changes, to_amounts
 from dispatcher.market.job_model.stops import (
     PICKUP,
     StopKey,
@@ -31,6 +31,7 @@ from dispatcher.market.job_model.stops import (
 )
 from dispatcher.market.state.market import MarketState
 from gig.v1 import pb
+from matching.loads import NO_LOAD
 from tests.sizes import Size, costly
 from tests.support.kit import MarketHarness
 from tests.support.market.agreement import check_columns_agree
@@ -125,6 +126,8 @@ class Model(RuleBasedStateMachine):
         """A plan has all open stops, each job's in order, and never exceeds the capacity.
 
         Only after a failed stop can the later stops of jobs in the vehicle load too much. They must then fail too.
+        A report at a job's last stop also serves the stops that it skips, whether or not their load fits. The plan
+        must then add nothing until there is room.
         """
         jobs = queries.jobs(self.harness.market)
         for courier in queries.couriers(self.harness.market).values():
@@ -141,15 +144,23 @@ class Model(RuleBasedStateMachine):
             assert len(plan) == len({*plan}) <= len(changes)
 
             done = [load for key, load in changes.items() if key not in plan]
-            aboard = [sum(column) for column in zip((0, 0, 0, 0), *done, strict=True)]
+            aboard = [sum(column) for column in zip(NO_LOAD, *done, strict=True)]
             room = courier.profile.capacity
             has_failed = any(stop.state == pb.STOP_STATE_FAILED for job in held for stop in job.stops)
 
             for key in [None, *plan]:
-                aboard = [before + more for before, more in zip(aboard, changes.get(key, (0, 0, 0, 0)), strict=True)]
+                change = changes.get(key, NO_LOAD)
+                aboard = list(map(add, aboard, change))
                 assert min(aboard) >= 0
                 if key is None or key.purpose == PICKUP or not has_failed:
-                    assert min(map(sub, (room.persons, room.parcels, room.weight_grams, room.wheelchairs), aboard)) >= 0
+                    for most, load, added in zip(to_amounts(room), aboard, change, strict=True):
+                        assert load <= most or (added <= 0 and any(map(self._has_skipped_stop, held)))
+
+    def _has_skipped_stop(self, job: pb.Job) -> bool:
+        """Return whether a stop on the way counts as served although nobody reported that."""
+        reports = (event.stop_reported for event in self.harness.log if event.stop_reported.job_id == job.job_id)
+        reported_ids = {report.stop for report in reports if report.step != pb.PROGRESS_STEP_ARRIVED}
+        return any(stop.state == pb.STOP_STATE_SERVED and stop.stop_id not in reported_ids for stop in job.stops[1:])
 
     @invariant()
     def columns_agree_with_the_records(self):
@@ -159,7 +170,10 @@ class Model(RuleBasedStateMachine):
 
     @invariant()
     def plans_follow_the_schedule(self):
-        """No stop begins before its window, or before the time ordered at the previous stop is over."""
+        """No stop begins before its window, or before the time ordered at the previous stop is over.
+
+        At a stop where the courier already is, that time runs from the arrival.
+        """
         for courier in queries.couriers(self.harness.market).values():
             free_us = 0
             for planned in courier.plan:
@@ -168,6 +182,8 @@ class Model(RuleBasedStateMachine):
                 # Rounds compute in floating point.
                 assert begun_us >= max(free_us, timestamp_us(ordered.after)) - 1000
                 self.reached["waits for a window"] += begun_us == timestamp_us(ordered.after)
+                if ordered.HasField("arrive_time"):
+                    begun_us = max(timestamp_us(ordered.arrive_time), timestamp_us(ordered.after))
                 free_us = begun_us + duration_us(ordered.service_time)
 
     def teardown(self):

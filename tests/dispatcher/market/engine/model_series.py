@@ -33,9 +33,24 @@ class SeriesRules(Model):
         return [series for series in queries.client_series(self.harness.market, "ann") if series.next_times]
 
     def _placed(self) -> dict[tuple[str, str], list[int]]:
-        """Return the pickup times of the jobs that series have placed, by series and date."""
+        """Return the pickup times of the jobs that series have placed, by series and date.
+
+        A cancelled job counts until its series changes, which can book the date again.
+        """
+        jobs = {}
+        cancelled_ids = set()
+        for event in self.harness.log:
+            if event.job_placed.job.series_id:
+                jobs[event.job_placed.job.job_id] = event.job_placed.job
+            elif event.job_cancelled.job_id in jobs:
+                cancelled_ids.add(event.job_cancelled.job_id)
+            elif event.HasField("series_changed"):
+                for job_id in cancelled_ids & jobs.keys():
+                    if jobs[job_id].series_id == event.series_changed.series.series_id:
+                        del jobs[job_id]
+
         placed = {}
-        for job in (event.job_placed.job for event in self.harness.log if event.job_placed.job.series_id):
+        for job in jobs.values():
             at_us = timestamp_us(job.stops[0].after)
             placed.setdefault((job.series_id, _date(at_us)), []).append(at_us)
         return placed
