@@ -153,7 +153,8 @@ class JobTrail:
         trip_us = duration_us(job.trip_duration)
         spent_us = self._now_us - assigned_us - compute_kept_us(self.job, self._now_us)
         # Count all time since the courier's last job ended. Otherwise a short job could validate a long parallel one.
-        engaged_us = max(spent_us, self._state.clocks[job.courier_id].unchecked_until(courier.state, self._now_us))
+        clock = self._state.clocks[job.courier_id]
+        engaged_us = max(spent_us, clock.unchecked_until(courier.state, self._now_us))
 
         # Allow for a slow vehicle type and its routes, but ignore self-reported speed, or couriers could set the limit.
         vehicle = pb.CourierProfile(vehicle_type=courier.profile.vehicle_type)
@@ -167,7 +168,7 @@ class JobTrail:
             expected_us -= duration_us(job.stop_duration)
 
         ordinary_us = SLOW_FACTOR * expected_us + SLOW_US
-        if self._state.job_rules.period_counts:  # pay-period floors are time-based, so exclude gaps in the GPS trail
+        if clock.period_start_us:  # pay-period floors are time-based, so exclude gaps in the GPS trail
             ordinary_us = min(ordinary_us, engaged_us - self._odometer.unshown_us(assigned_us, self._now_us))
 
         if engaged_us > ordinary_us:

@@ -240,6 +240,7 @@ def remove_from_courier(
     """
     courier = state.couriers[courier_id]
     at_us = occurred_us(body, state.time_us)
+    silent_us = at_us - timestamp_us(courier.silent_since) if lifecycle.is_lost(state.jobs[job_id]) else 0
     if at is None:
         count_leg_so_far(state, event, courier)
     else:
@@ -262,7 +263,7 @@ def remove_from_courier(
     clock = state.clocks[courier_id]
     ended_jobs = 1 if isinstance(body, pb.JobCompleted | pb.JobFailed) else 0
     state.learned.demand.add_engaged(clock.unchecked_us, ended_jobs)
-    clock.end_job(body.unproven_basis_points)
+    clock.end_job(body.unproven_basis_points, silent_us)
 
 
 def build_stop_reports(job: pb.Job) -> list[pb.StopReport]:

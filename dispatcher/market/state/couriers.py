@@ -386,9 +386,14 @@ class Clock:
             return self.unchecked_metres - odometer_metres
         return saturate(self.unshown_metres + self.odometer.metres - odometer_metres)
 
-    def end_job(self, unproven_basis_points: int) -> None:
-        """Mark the given share of the engaged time and distance since the previous job as unproven."""
-        self.unproven_us += div_round_half_up(self.unchecked_us * unproven_basis_points, BASIS_POINTS)
+    def end_job(self, unproven_basis_points: int, silent_us: int) -> None:
+        """Mark the given share of the engaged time and distance since the previous job as unproven.
+
+        The last ``silent_us``, in which the market waited for an unreachable phone, are unproven in full.
+        """
+        heard_us = max(self.unchecked_us - silent_us, 0)
+        self.unproven_us += self.unchecked_us - heard_us
+        self.unproven_us += div_round_half_up(heard_us * unproven_basis_points, BASIS_POINTS)
         self.unproven_metres += div_round_half_up(self.unchecked_metres * unproven_basis_points, BASIS_POINTS)
         self.unchecked_us = 0
         self.unchecked_metres = 0

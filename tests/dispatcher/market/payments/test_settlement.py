@@ -389,6 +389,24 @@ def test_the_floor_for_engaged_time_needs_a_trip(drives: bool) -> None:
     assert harness.held() == (0 if drives else top_up)
 
 
+@pytest.mark.parametrize("later_preset", ["prop22", "plain"])
+@pytest.mark.parametrize("reports_late", [False, True])
+def test_the_floor_for_engaged_time_does_not_pay_for_a_silent_phone(later_preset: str, reports_late: bool) -> None:
+    harness = picked_up("prop22", dropoff=NEAR)
+    harness.drive(NEAR, 600)
+    harness.do(Command(pb.SetPolicyRequest(operator_id="olu", policy=policy.load(later_preset))))
+    if reports_late:
+        harness.wait(3600)
+        harness.progress("COMPLETED")
+    else:
+        lose_contact(harness)
+    harness.wait(15 * 86_400)
+
+    # At most the drive and the 10 minutes that the last fix covers, at 120 % of $15.50 an hour, and a mile at $0.34.
+    assert 0 < harness.balances()[0] <= 1860 * 20 // 60 + 34
+    assert harness.held() > 1000
+
+
 @pytest.mark.parametrize(("silent_s", "is_held"), [(0, False), (3000, True)])
 def test_trip_time_that_only_a_late_report_makes_is_held(silent_s: int, is_held: bool) -> None:
     harness = accepted("nyc-tlc", dropoff=NEAR)
