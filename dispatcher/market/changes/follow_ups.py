@@ -42,6 +42,7 @@ from dispatcher.market.job_model.stops import (
     get_route,
     get_stop,
     is_returning,
+    open_stops,
     reach_last_stop,
     to_point,
 )
@@ -400,7 +401,9 @@ def draft_new_stops(
     count_follow_up(new_job.follow_up, job, new_job.fare, new_job.pay)
     drop_change(new_job, format_reason(explain_return(new_job)))
     # A manually chosen attempt means that the recipient is available now, so it goes ahead of the rest of the tour.
-    comes_next = next_stop.purpose == SECOND_ATTEMPT and by != lifecycle.RULE
+    # It does not pull an earlier open stop forward, because there may be no room yet for the load of a handover.
+    is_chosen_attempt = next_stop.purpose == SECOND_ATTEMPT and by != lifecycle.RULE
+    comes_next = is_chosen_attempt and next_stop == open_stops(new_job)[FIRST]
     plan = plan_after_change(state, new_job, position, drafts.now_us, comes_next=comes_next)
     assert plan is not None, "the job must have a courier"
 

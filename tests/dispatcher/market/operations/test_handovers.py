@@ -134,6 +134,20 @@ def test_a_full_vehicle_takes_over_after_its_own_drop_off() -> None:
     paid(harness)
 
 
+def test_a_second_attempt_does_not_move_a_handover_into_a_full_vehicle() -> None:
+    harness = aboard(1, preset="shared")
+    harness.progress("FAILED", stop=1, nobody_there=True)
+    harness.online("cy", capacity=parcels(2))
+    harness.place("own", kind=DELIVERY)
+    assign(harness, "own", courier_id="cy", mode=AGREED)
+    harness.progress("PICKED_UP", "own", "cy")
+    hand_over(harness)
+
+    harness.progress("TRY_AGAIN", courier_id="cy", stop=1)
+    assert [one.job_id for one in queries.courier(harness.market, "cy").plan] == ["own", "job", "job", "job"]
+    paid(harness)
+
+
 def test_a_handover_that_is_still_open_goes_to_a_third_courier_at_the_same_place() -> None:
     harness = aboard(1)
     for name in ("cy", "di"):
