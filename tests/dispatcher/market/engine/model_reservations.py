@@ -47,7 +47,8 @@ class ReservationRules(Model):
             if chance.random() < 0.1:
                 self._try(Command(pb.GiveBackReservationRequest(**names)))
             if chance.random() < 0.5:
-                for job_id in queries.courier(self.harness.market, names["courier_id"]).job_ids[:]:
+                courier = queries.couriers(self.harness.market).get(names["courier_id"], pb.Courier())
+                for job_id in courier.job_ids[:]:
                     self._try(intervention("complete_job", job_id, operator_id="olu", reason="a dead phone"))
             for _ in range(chance.choice([1, 2, 9])):
                 if is_reserved(job) and not self._try(Command(pb.ConfirmReservationRequest(**names))):

@@ -73,7 +73,8 @@ def _check_cash(harness: MarketHarness) -> None:
         if hasattr(body := getattr(event, event.WhichOneof("body")), "postings"):
             for one in body.postings.transfers:
                 if one.line == CASH_ON_DELIVERY and one.minor_units > 0:
-                    booked[body.job_id] += one.minor_units
+                    job_id = body.intervention.job_ids[0] if isinstance(body, pb.OperatorActed) else body.job_id
+                    booked[job_id] += one.minor_units
     for job_id, job in queries.jobs(harness.market).items():
         assert booked[job_id] == sum(stop.collect_minor_units for stop in job.stops if stop.state == SERVED)
 
