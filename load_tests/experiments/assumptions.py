@@ -15,6 +15,7 @@ from load_tests.experiments.comparison import Findings
 from load_tests.experiments.design import CALIBRATED, Experiment
 from load_tests.experiments.reactions import MONEY_FIELDS, SHORT_RUN_NOTE, describe_reactions, find_varied_fields
 from load_tests.simulation.behaviour.fitting import MIN_SAMPLES
+from load_tests.simulation.behaviour.settings import Behaviour
 from load_tests.simulation.replay.day import build_modelled_roster
 from load_tests.simulation.replay.roster import Roster
 from load_tests.simulation.replay.travel import MIN_TRIPS, build_travel_model, find_unfitted_hours, has_default_speed
@@ -57,6 +58,7 @@ def list_assumptions(
         f"Behaviour: cancellations and declined offers follow the model {experiment.behaviour.name}; choose another"
         f" with --behaviour. Reactions: {reactions}."
     )
+    lines += _describe_elasticities(experiment.behaviour)
     if MONEY_FIELDS & {*varied, *find_varied_fields(experiment.variants)}:
         lines.append(SHORT_RUN_NOTE)
     return lines
@@ -123,6 +125,16 @@ def _estimate_range(findings: Findings, label: str, added_s: Floats, seeds: int)
     high, low = (format_money(round(rate), findings.currency) for rate in 3600 * pay / (online_s + added_s))
     least, most = np.maximum(100 * (unpaid * online_s + added_s) / (online_s + added_s), 0)
     return f"hourly earnings of about {high} to {low} before top-ups, and {least:.0f} to {most:.0f} % unpaid time"
+
+
+def _describe_elasticities(behaviour: Behaviour) -> Iterator[str]:
+    models = {"orders to price": behaviour.clients.demand, "couriers at work to earnings": behaviour.couriers.supply}
+    values = [f"{model.elasticity:g} for {name}" for name, model in models.items() if model]
+    if values:
+        yield (
+            f"Elasticities: {' and '.join(values)}. The effect of any change in prices or pay depends on this. The"
+            " defaults are estimates for rides in the United States; set elasticity in your own behaviour file."
+        )
 
 
 def _describe_speeds(experiment: Experiment, trace: Trace) -> Iterator[str]:

@@ -20,6 +20,7 @@ from load_tests.traces.reading import Trace
 from tests.support.data import require_data
 
 GENERATED = research.generate_trace(requests=80, couriers=12, hours=(17, 19))
+BEHAVIOURS = st.sampled_from(["taxi", "lively", "taxi+reactions"])
 
 
 def record(*, shifts: bool, durations: bool, amounts: bool, share: float = 1.0) -> Trace:
@@ -38,7 +39,7 @@ def record(*, shifts: bool, durations: bool, amounts: bool, share: float = 1.0) 
     )
 
 
-@given(st.booleans(), st.booleans(), st.booleans(), st.booleans(), st.booleans(), st.sampled_from(["taxi", "lively"]))
+@given(st.booleans(), st.booleans(), st.booleans(), st.booleans(), st.booleans(), BEHAVIOURS)
 def test_an_input_is_listed_exactly_when_it_is_not_recorded(
     shifts: bool, durations: bool, amounts: bool, is_fitted: bool, is_sampled: bool, behaviour: str
 ) -> None:
@@ -55,6 +56,7 @@ def test_an_input_is_listed_exactly_when_it_is_not_recorded(
         "Tariff": not (amounts and is_fitted),
         "Sample": is_sampled,
         "Behaviour": True,
+        "Elasticities": "reactions" in behaviour,
     }
     assert listed == {name for name, is_assumed in expected.items() if is_assumed}
 
