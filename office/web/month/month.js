@@ -191,6 +191,7 @@ function contentOf({ month, periods, wages, totals = [] }, policy, actions) {
     list,
     [
       [gettext("Fares"), clients.work],
+      clients.refunds && [gettext("Refunds"), clients.refunds],
       [gettext("Tax included"), clients.tax],
       hourly && [gettext("Gross wages"), sum(wages.map(({ grossMinorUnits }) => minorUnits(grossMinorUnits)))],
       (couriers.work || !hourly) && [gettext("Pay"), couriers.work],

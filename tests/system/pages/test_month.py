@@ -29,8 +29,11 @@ async def test_a_month_is_read_exported_and_settled_as_it_is_shown(browser: Brow
         bo = await desk.courier("bo", HERE)
         await olu.call(pb.SetProfileRequest(person_id="bakery", display_name="Boulangerie"))
 
+        job_ids = []
+
         async def deliver(number: int) -> int:
             job = await desk.job("bakery", HERE, number=number, reference=f"A-{number}")
+            job_ids.append(job.job_id)
             await bo.accept((await bo.offer()).offer_id)
             for step in ("PICKED_UP", "COMPLETED"):
                 await bo.report(job.job_id, step)
@@ -76,6 +79,10 @@ async def test_a_month_is_read_exported_and_settled_as_it_is_shown(browser: Brow
             f"{(fare + second) / 100:.2f}",
             "0.00",
         )
+
+        await olu.intervene("INTERVENTION_KIND_REFUND", "cold bread", job_ids=job_ids[:1], refund_minor_units=150)
+        await page.reload()
+        await expect(page.locator("#month .figures")).to_contain_text("Refunds-$1.50")
 
         await page.get_by_role("button", name="Previous month").click()
         await expect(page.locator("#month")).to_contain_text("Nothing to show for this month.")
