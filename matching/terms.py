@@ -29,55 +29,57 @@ class Term(NamedTuple):
 COST_TERMS = {
     "pickup_time": Term(
         "time to the pickup",
-        "Closer couriers get priority. Each minute of travel time to the pickup adds {seconds} seconds to the cost.",
-        "Time to the pickup doesn't count for parcels on a multi-stop route.",
+        "Closer couriers get priority. Each minute of travel time to the pickup adds {seconds} seconds to the time "
+        "cost.",
+        "For parcels on a multi-stop route, the time to the pickup doesn't affect who gets the job.",
     ),
     "lateness": Term(
         "pickup delay",
-        "The system avoids keeping clients waiting. Each minute of pickup delay adds {seconds} seconds to the cost.",
-        "Pickup delays don't count for parcels on a multi-stop route.",
+        "The system avoids keeping clients waiting. Each minute of pickup delay adds {seconds} seconds to the time "
+        "cost.",
+        "For parcels on a multi-stop route, pickup delays don't affect who gets the job.",
     ),
     "overdue": Term(
         "late arrival",
-        "Couriers who can arrive on time get priority. A late arrival adds {seconds} seconds to the cost for each "
-        "minute past the promised time.",
-        "The cost of arriving late includes any fixed cost per late stop.",
+        "Couriers who can arrive on time get priority. A late arrival adds {seconds} seconds to the time cost for "
+        "each minute past the promised time.",
+        "The time cost of arriving late includes any fixed amount added for each late stop.",
     ),
     "detour": Term(
         "detours",
-        "Direct routes are preferred. Each minute spent on detours adds {seconds} seconds to the cost.",
-        "Time lost by using a slower vehicle counts as a detour. Other detours don't count for parcels on a "
-        "multi-stop route.",
+        "Direct routes are preferred. Each minute spent on detours adds {seconds} seconds to the time cost.",
+        "Time lost by using a slower vehicle counts as a detour. For parcels on a multi-stop route, other detours "
+        "don't affect who gets the job.",
     ),
     "waiting_at_pickup": Term(
         "waiting at the pickup",
         "The system avoids sending you too early. Each minute of waiting at the pickup adds {seconds} seconds to the "
-        "cost.",
+        "time cost.",
     ),
     "deadhead": Term(
         "extra driving",
         "The system tries to keep driving to a minimum. Each minute of extra driving adds {seconds} seconds to the "
-        "cost.",
+        "time cost.",
         "Extra driving is any driving time on top of what the fastest courier would need to go straight from "
         "pickup to drop-off.",
     ),
     "courier_time": Term(
         "time unavailable for other jobs",
         "The system tries to keep couriers free when it's busy. Time unavailable for other jobs adds up to {seconds} "
-        "seconds a minute to the cost.",
-        "Time unavailable for other jobs counts in full when there are as many waiting jobs as couriers. With "
-        "half as many jobs, only a quarter of it counts.",
+        "seconds to the time cost for each minute.",
+        "When there are as many unassigned jobs as couriers, all the time that a job keeps you busy counts. With half "
+        "as many jobs, only a quarter of it counts.",
     ),
     "courier_waiting": Term(
         "time without a job",
         "Couriers who have waited longer get some priority. Your time without a job takes {seconds} seconds off the "
-        "cost for each minute you've waited.",
+        "time cost for each minute you've waited.",
         sign=-1,
     ),
     "income_gap": Term(
         "below-average earnings",
-        "Couriers with below-average earnings per hour get some priority. This takes up to {seconds} seconds "
-        "off the cost.",
+        "Couriers with below-average earnings per hour get some priority. This takes up to {seconds} seconds off the "
+        "time cost.",
         "The further your pay per hour on this shift is below average, the more priority you get. Hourly "
         "wages don't count towards this.",
         sign=-1,

@@ -336,4 +336,6 @@ def _explain_not_chosen(
     costs = compare_costs(result.chosen_cost, result.cost)
     if result.chosen_cost < result.cost:
         return f"Another courier was a better match ({costs})."
-    return f"Another courier was chosen because that gave the best overall match for all waiting jobs ({costs})."
+    return (
+        f"This job went to another courier because that worked out best across all the jobs that needed one ({costs})."
+    )

@@ -198,11 +198,11 @@ def _describe_matching(policy: pb.Policy, language: Language, today: str) -> Ite
 
     if matching.solver == pb.SOLVER_ROUTE_SEARCH:
         yield language.gettext(
-            "The system plans routes that cover all waiting jobs, and bases its offers on those routes."
+            "The system plans routes that cover all unassigned jobs, and bases its offers on those routes."
         )
     else:
         yield language.gettext(
-            "The system looks at all waiting jobs at once and matches them to couriers who can take them."
+            "The system looks at all unassigned jobs at once and matches them to couriers who can take them."
         )
     yield language.gettext(
         "It gives each possible match a time cost, in seconds, and looks for the combination with the lowest total."
@@ -210,11 +210,11 @@ def _describe_matching(policy: pb.Policy, language: Language, today: str) -> Ite
 
     if weights.late:
         if matching.solver == pb.SOLVER_ROUTE_SEARCH:
-            message = N_("Each stop that would be late adds {seconds} seconds to the cost.")
+            message = N_("Each stop that would be late adds {seconds} seconds to the time cost.")
         else:
             message = N_(
                 "When couriers who already have jobs are being considered, each stop that would be late adds "
-                "{seconds} seconds to the cost."
+                "{seconds} seconds to the time cost."
             )
         yield language.gettext(message, seconds=quantities.format_number(weights.late, language))
 
@@ -230,8 +230,8 @@ def describe_cost_term(name: str, weights: Weights, language: Language) -> str:
 def _describe_pickup_limits(matching: pb.MatchingPolicy, language: Language) -> Iterator[str]:
     if has_pickup_limits(matching):
         message = N_(
-            "When at least {count} couriers are working, you won't be offered a distant pickup if, based on the "
-            "last 15 minutes, waiting for a closer ride would be quicker."
+            "You won't be offered a distant pickup if the last 15 minutes suggest that waiting for a closer ride "
+            "would be quicker. This only applies when at least {count} couriers are working."
         )
         yield language.gettext(message, count=matching.adaptive_reach.min_couriers)
 
@@ -250,35 +250,36 @@ def describe_cost_rules(policy: pb.Policy, language: Language = ENGLISH, today: 
         (
             60 * (weights.deadhead - policy.matching.weights.deadhead),
             N_(
-                "Because no pay guarantee covers extra driving, {number} seconds of its cost per minute are there to "
-                "protect you from unpaid time."
+                "Extra driving isn't covered by a pay guarantee, so the system tries harder to avoid it. This "
+                "accounts for {number} seconds of the time cost for each minute."
             ),
         ),
         (
             60 * weights.slower,
             N_(
                 "If the trip would take you longer than the fastest courier, each extra minute counts as a detour and "
-                "adds {number} seconds to the cost."
+                "adds {number} seconds to the time cost."
             ),
         ),
         (
             60 * weights.overdue_growth,
             N_(
-                "Long delays count for more. The cost of each late minute goes up by {number} seconds for every 10 "
-                "minutes of delay, up to 2 hours."
+                "Long delays count for more. The time cost of each late minute goes up by {number} seconds for every "
+                "10 minutes of delay, up to 2 hours."
             ),
         ),
         (
             weights.unmatched,
             N_(
-                "The system avoids leaving a job unassigned. Doing so normally adds {number} seconds to the total cost."
+                "The system avoids leaving a job unassigned. An unassigned job normally adds {number} seconds to the "
+                "total time cost."
             ),
         ),
         (
             60 * weights.job_age,
             N_(
-                "Older jobs get priority. Each minute a job has been waiting adds {number} seconds to the cost of "
-                "leaving it unassigned."
+                "Older jobs get priority. Each minute a job has been waiting adds {number} seconds to the time cost "
+                "of leaving it unassigned."
             ),
         ),
     )
@@ -352,8 +353,8 @@ def describe_offer_rules(policy: pb.Policy, language: Language = ENGLISH) -> lis
         sentences.append(no_show_rule)
 
     return_rule = N_(
-        "If you lose a job before pickup through no fault of your own, you get your place back. You have as "
-        "long as you were away, plus {margin}, to return to the zone."
+        "If you lose a job before pickup through no fault of your own, you get your place back. To keep it, drive "
+        "back to the zone in no more time than you were away, plus {margin}."
     )
     sentences.append(language.gettext(return_rule, margin=language.duration(QUEUE_RETURN_US / SECOND)))
     return sentences
@@ -395,13 +396,14 @@ def _describe_tariff(tariff: pb.Tariff, policy: pb.Policy, language: Language) -
 
     if tariff.waiting_per_minute:
         rate_text = format_amount(tariff.waiting_per_minute, currency, language)
-        message = N_("On a {kind}, you earn {amount} a minute for waiting, starting {start}.")
+        message = N_("For each {kind}, waiting pays {amount} a minute, starting {start}.")
         yield language.gettext(message, kind=kind, amount=rate_text, start=_describe_waiting_start(tariff, language))
 
         if duration_us(tariff.waiting_free) and estimates_meals(policy, tariff.kind):
             yield language.gettext(
-                "If a meal has an estimated ready time, paid waiting at the pickup starts {start}. The usual rule "
-                "applies if you arrive after the meal is reported ready, or at least {time} after the estimated time.",
+                "If a meal has an estimated ready time, paid waiting at the pickup starts {start}. But if you arrive "
+                "after it's marked ready, or at least {time} after the estimated time, paid waiting starts at the "
+                "usual time.",
                 start=_describe_waiting_start(remove_free_waiting(tariff), language),
                 time=language.duration(ESTIMATE_HOLDS_US / SECOND),
             )
@@ -517,8 +519,8 @@ def describe_standing_rules(policy: pb.Policy, language: Language = ENGLISH) -> 
         return sentences
 
     message = N_(
-        "To allow for bad luck, your score only counts as “clearly below” a limit if it misses it by more "
-        "than a margin. The margin is {few} stars after 20 recent ratings, and {many} after 100."
+        "To allow for bad luck, your score has to be more than a set margin under a limit to count as “clearly below” "
+        "it. The margin is {few} stars after 20 recent ratings, and {many} after 100."
     )
     few = quantities.format_number(compute_margin(policy.ratings.prior_weight + 20), language, ".2f")
     many = quantities.format_number(compute_margin(policy.ratings.prior_weight + 100), language, ".2f")

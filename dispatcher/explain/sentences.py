@@ -89,7 +89,7 @@ INTERVENTIONS = require_exhaustive(
             "An operator recorded a payment of {amount} on your account (reference: {reference})."
         ),
         pb.INTERVENTION_KIND_RELEASE_ACCOUNT: N_("An operator wrote off {amount} of your balance."),
-        pb.INTERVENTION_KIND_NET_ACCOUNTS: N_("An operator offset {amount} between your accounts."),
+        pb.INTERVENTION_KIND_NET_ACCOUNTS: N_("An operator used {amount} that you were owed to pay off what you owed."),
         pb.INTERVENTION_KIND_REVERSE_ENTRY: N_("An operator reversed a transaction of {amount}."),
         pb.INTERVENTION_KIND_ADMIT_COURIER: N_("An operator approved you as a courier."),
         pb.INTERVENTION_KIND_SUSPEND_ADMISSION: N_(
@@ -181,7 +181,8 @@ def _explain_choice(offer: pb.Offer, language: Language) -> str:
         message = N_("You were the best match for this job, {away} from the pickup.")
     else:
         message = N_(
-            "You were {away} from the pickup. Offering you this job gave the best overall match for all waiting jobs."
+            "You were {away} from the pickup. Offering you this job worked out best across all the jobs that needed a "
+            "courier."
         )
 
     return language.gettext(
@@ -224,7 +225,7 @@ def explain_not_offered(alternative: pb.Alternative, reason: pb.OfferReason, lan
     if alternative.cost >= reason.cost:
         return language.gettext("Another courier was a better match ({costs}).", costs=costs)
     return language.gettext(
-        "Another courier got this job because that gave the best overall match for all waiting jobs ({costs}).",
+        "This job went to another courier because that worked out best across all the jobs that needed one ({costs}).",
         costs=costs,
     )
 
@@ -338,11 +339,11 @@ def explain_surge_share(pay: pb.Price, language: Language = ENGLISH) -> str:
 # --- Interventions
 
 ACCOUNTS = {
-    pb.ACCOUNT_CLIENT: N_("Account: fares."),
-    pb.ACCOUNT_COURIER: N_("Account: pay."),
-    pb.ACCOUNT_REVIEWER: N_("Account: pay for reviews."),
-    pb.ACCOUNT_COURIER_CASH: N_("Account: cash held by the courier."),
-    pb.ACCOUNT_CLIENT_CASH: N_("Account: cash held for the client."),
+    pb.ACCOUNT_CLIENT: N_("This applies to fares."),
+    pb.ACCOUNT_COURIER: N_("This applies to your pay."),
+    pb.ACCOUNT_REVIEWER: N_("This applies to your pay for reviews."),
+    pb.ACCOUNT_COURIER_CASH: N_("This applies to the cash you collected."),
+    pb.ACCOUNT_CLIENT_CASH: N_("This applies to the cash collected on your behalf."),
 }
 _DIRECTIONS = {
     pb.PAYMENT_DIRECTION_PERSON_PAYS: N_("You owed this amount."),
@@ -368,7 +369,9 @@ def explain_intervention(body: pb.OperatorActed, amount: int = 0, language: Lang
         details.append(language.gettext(_DIRECTIONS[intervention.direction]))
     details.append(_describe_payment(body, amount, language))
     if intervention.evidence:
-        details.append(language.gettext("How you agreed: {evidence}.", evidence=intervention.evidence))
+        details.append(
+            language.gettext("The operator noted how you agreed: {evidence}.", evidence=intervention.evidence)
+        )
 
     broken_constraints = [format_reason(why, language) for why in intervention.why]
     violations = "; ".join([*intervention.accepted_violations, *broken_constraints])

@@ -44,7 +44,7 @@ _ACTIONS = require_exhaustive(
         pb.INTERVENTION_KIND_RESUME_INTAKE: N_("{operator} reopened a zone to new jobs."),
         pb.INTERVENTION_KIND_SETTLE_ACCOUNT: N_("{operator} recorded a payment."),
         pb.INTERVENTION_KIND_RELEASE_ACCOUNT: N_("{operator} wrote off a balance."),
-        pb.INTERVENTION_KIND_NET_ACCOUNTS: N_("{operator} offset one account balance against another."),
+        pb.INTERVENTION_KIND_NET_ACCOUNTS: N_("{operator} used a balance owed to someone to pay off what they owed."),
         pb.INTERVENTION_KIND_REVERSE_ENTRY: N_("{operator} reversed an entry."),
         pb.INTERVENTION_KIND_SET_CLIENT_LIMITS: N_("{operator} set a client's limits."),
         pb.INTERVENTION_KIND_SET_CLIENT_TARIFF: N_("{operator} set a client's tariff."),

@@ -506,11 +506,11 @@ def describe_offer(body: pb.OfferMade, narrator: Narrator) -> str:
     elif not offer.pay.minor_units:
         message = N_("The job went to {courier}, who was {away} from the pickup.")
     elif offer.intervention_decision_id:  # the intervention's entry shows whether the courier has already agreed
-        message = N_("{courier}, {away} from the pickup, was selected to do the job for {pay}.")
+        message = N_("{courier} was chosen for the job, which pays {pay}. They were {away} from the pickup.")
     elif len(offer.jobs) > 1:
-        message = N_("{courier}, {away} from the pickup, got an offer of {pay} for {count} jobs.")
+        message = N_("{courier} was offered {pay} for {count} jobs. They were {away} from the pickup.")
     else:
-        message = N_("{courier}, {away} from the pickup, got an offer of {pay}.")
+        message = N_("{courier} was offered {pay}. They were {away} from the pickup.")
 
     count = offer.wave_size or offer.reason.couriers_eligible
     if offer.wave_size:

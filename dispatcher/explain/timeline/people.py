@@ -219,7 +219,9 @@ def describe_nudge(body: pb.NudgeSent, narrator: Narrator) -> str:
 def describe_nudge_outcome(body: pb.NudgeClosed, narrator: Narrator) -> str:
     outcome = narrator.format_choice(pb.NudgeOutcome, body.outcome)
     return narrator.gettext(
-        "Result of the suggestion sent to {courier}: {outcome}.", courier=body.courier_id, outcome=outcome
+        "{courier} was sent a suggestion on where to wait (result: {outcome}).",
+        courier=body.courier_id,
+        outcome=outcome,
     )
 
 

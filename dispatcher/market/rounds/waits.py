@@ -34,12 +34,12 @@ from matching.solve.candidates import find_eligible_pairs
 # --- Why a job is waiting
 
 DEPRIORITISED = N_(
-    "Other clients' jobs have priority because this client has many waiting or cancelled jobs and few "
-    "completed ones. An operator can raise the client's trusted jobs limit."
+    "Other clients' jobs come first because this client has many open or cancelled jobs and few completed ones. An "
+    "operator can raise the client's trusted jobs limit."
 )
 PLANNED = N_("A courier is lined up for this job and will get the offer when it's time to leave.")
 PROPOSED = N_(
-    "The system has suggested a courier, taking all waiting jobs into account. An operator needs to assign the job."
+    "The system has suggested a courier, taking all unassigned jobs into account. An operator needs to assign the job."
 )
 
 

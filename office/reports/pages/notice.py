@@ -66,8 +66,8 @@ _MEASURED = N_(
     "the two. It was decisive if they would have ranked the other way round without it."
 )
 _PASSED_OVER = N_(
-    "In {share} of these offers, the job did not go to its best-placed courier, because the system "
-    "matches all waiting jobs at once."
+    "In {share} of these offers, the job did not go to its best-placed courier, because the system matches all "
+    "unassigned jobs at once."
 )
 _NOT_MEASURED = N_(
     "The importance of each parameter could not be measured. This requires offers made under this policy "

@@ -202,7 +202,7 @@ const togetherRow = ({ kind, ids, name }) =>
   el(
     "li",
     { class: "more" },
-    linkTo(kind, ids.join(","), gettext("Select all {count}: {problem}", { count: ids.length, problem: name })),
+    linkTo(kind, ids.join(","), gettext("{problem}: select all {count}", { count: ids.length, problem: name })),
   );
 
 /**

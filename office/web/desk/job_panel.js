@@ -273,7 +273,7 @@ const factsOf = (job) =>
     ...moneyFacts(job),
     [gettext("reservation"), RESERVATIONS[job.reservation?.state]?.(job.reservation)],
     changeFact(job),
-    [gettext("time booked at stops"), seconds(job.stopDuration) && span(seconds(job.stopDuration))],
+    [gettext("planned time at stops"), seconds(job.stopDuration) && span(seconds(job.stopDuration))],
     [gettext("estimate based on"), ESTIMATES[job.tripSource]],
     [gettext("load"), describeLoad(job.stops[0].loaded)],
     [gettext("items"), job.items?.map(({ title, quantity = 1 }) => `${quantity} × ${title}`).join(", ")],

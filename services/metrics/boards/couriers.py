@@ -274,7 +274,8 @@ RATINGS = Row(
         ),
         lines(
             "Ratings and their effects",
-            "Ratings per hour, including those excluded from scores and those that changed an account's status.",
+            "All ratings received per hour, how many were left out of average ratings, and how many led to a change "
+            "in account status.",
             Unit.PER_HOUR,
             {
                 "by clients": per_hour("gig_ratings_total", headlines.BY_CLIENTS),
@@ -337,7 +338,7 @@ DECIDERS = Row(
             {"{{decider}}": per_hour("gig_decisions_total", by="decider")},
         ),
         stack(
-            "Accounts not in good standing",
+            "Flagged, restricted or closed accounts",
             "Accounts are never restricted or closed automatically.",
             Unit.COUNT,
             {"{{standing}}": current("gig_accounts", 'standing!="good"', by="standing")},

@@ -128,7 +128,7 @@ TREATMENT = Row(
         ),
         number(
             "Take rate",
-            "The platform's share of fares after tax, courier pay, wages and top-ups.",
+            "The share of fares that the platform keeps once tax and all courier pay have been deducted.",
             Unit.SHARE,
             headlines.take_rate(PERIOD),
             present=("take_rate", "all"),
@@ -147,7 +147,7 @@ TREATMENT = Row(
         ),
         lines(
             "Take rate over time",
-            "The platform's share of fares after tax, courier pay, wages and top-ups.",
+            "The share of fares that the platform keeps once tax and all courier pay have been deducted.",
             Unit.SHARE,
             {"take rate": headlines.take_rate(WINDOW)},
             empty="No fares in this period",
@@ -282,7 +282,7 @@ WAITS = Row(
         ),
         lines(
             "Matching rounds",
-            "Matching rounds per hour, and jobs where too few couriers were considered.",
+            "Matching rounds per hour, and the number of jobs for which too few couriers were considered.",
             Unit.PER_HOUR,
             {
                 "solved": per_hour("gig_rounds_total", 'result="solved"'),

@@ -123,7 +123,8 @@ DELAYS = Row(
         ),
         lines(
             "Event loop utilisation",
-            "Load on the busiest process. At 85% or more, requests start to queue and uploads slow down.",
+            "Load on the busiest process. At 85% or more, requests start to queue and apps are asked to send "
+            "locations less often.",
             Unit.SHARE,
             {"utilisation": "max(gig:event_loop_busy:ratio5m)", "backpressure": "max(gig_backpressure)"},
             span=Span.FIVE_MINUTES,

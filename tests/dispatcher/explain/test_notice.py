@@ -62,8 +62,8 @@ def test_each_rule_on_standing_has_its_threshold_and_its_consequence() -> None:
             "your account."
         ),
         (
-            "To allow for bad luck, your score only counts as “clearly below” a limit if it misses it by more than a "
-            "margin. The margin is 0.30 stars after 20 recent ratings, and 0.16 after 100."
+            "To allow for bad luck, your score has to be more than a set margin under a limit to count as “clearly "
+            "below” it. The margin is 0.30 stars after 20 recent ratings, and 0.16 after 100."
         ),
     ]
 
@@ -72,8 +72,8 @@ def test_each_rule_on_standing_has_its_threshold_and_its_consequence() -> None:
     ("change", "ends", "begins"),
     [
         ('remove = ["privacy"]', "deleted after 365 days", "kept indefinitely"),
-        ('matching.solver = "SOLVER_GREEDY_NEAREST"', "seconds to the cost", "nearest free courier"),
-        ('matching.matcher = "ours:choose"', "seconds to the cost", "own algorithm (ours:choose)"),
+        ('matching.solver = "SOLVER_GREEDY_NEAREST"', "seconds to the time cost", "nearest free courier"),
+        ('matching.matcher = "ours:choose"', "seconds to the time cost", "own algorithm (ours:choose)"),
         ("matching.weights.courier_waiting = 2.0", "without a job takes 3 seconds", "without a job takes 120 seconds"),
         (shift_floor_toml(2300), "no guaranteed minimum", "at least $23.00 an hour while online"),
         (

@@ -101,7 +101,7 @@ def test_a_job_and_its_wait_pay_what_the_notice_says(name: str, case: str) -> No
     assert job.pay.total.minor_units / 100 == pytest.approx(max(by_rates, stated(rates, r"minimum of \D#")), abs=0.011)
 
     harness.answer(next_offer(harness).offer_made.offer.offer_id)
-    free_min = stated(notice, rf"On a {kind}, you earn \S+ a minute for waiting, starting after # min")
+    free_min = stated(notice, rf"For each {kind}, waiting pays \S+ a minute, starting after # min")
     if case == "estimate" and "paid waiting at the pickup starts when you arrive" in notice:
         free_min = 0
     if case == "late for the estimate":
@@ -111,4 +111,4 @@ def test_a_job_and_its_wait_pay_what_the_notice_says(name: str, case: str) -> No
     harness.now += 12 * 60 * SECOND
     harness.progress("PICKED_UP", occurred_time=timestamp(harness.now))
     paid = sum(event.job_picked_up.pay_waiting.minor_units for event in harness.log)
-    assert paid / 100 == pytest.approx(stated(notice, rf"On a {kind}, you earn \D#") * (12 - free_min))
+    assert paid / 100 == pytest.approx(stated(notice, rf"For each {kind}, waiting pays \D#") * (12 - free_min))

@@ -189,8 +189,8 @@ async def test_the_history_of_a_job_says_who_did_what_and_why(desk) -> None:
     await desk.cancel("j0", "changed my mind")
     sentences = [entry.sentence for entry in reversed(await desk.history(job_id="j0"))]
     assert sentences[0].startswith("Client client-of-j0 ordered a ride for $")
-    assert sentences[1].startswith(f"Courier {first}, ")
-    assert " from the pickup, got an offer of $" in sentences[1]
+    assert sentences[1].startswith(f"Courier {first} was offered $")
+    assert " from the pickup." in sentences[1]
     assert sentences[2] == f"Courier {first} declined the offer. Reason: too far"
     fault = "At fault: nobody (no courier had accepted the job yet)."
     assert sentences[3] == f"The client cancelled the job. {fault} Reason: changed my mind"

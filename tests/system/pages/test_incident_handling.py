@@ -82,7 +82,7 @@ async def test_an_operator_resolves_a_bad_night_from_the_desk_alone(page: Page, 
             await expect(needs.locator(".badge")).to_have_text(urgent_first)
             await expect(needs).to_contain_text("clients wait for a courier")
             await expect(needs).not_to_contain_text(review)
-            await expect(needs.get_by_role("link", name="Select all 2: long wait")).to_be_visible()
+            await expect(needs.get_by_role("link", name="long wait: select all 2")).to_be_visible()
             await expect(state).to_have_class("badge bad")
 
             await job_row(page, aboard, "attention").click()
