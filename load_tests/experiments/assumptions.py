@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Sequence
 import numpy as np
 import polars as pl
 
+from dispatcher.core.formatting import format_percent
 from dispatcher.core.money import format_money
 from dispatcher.core.times import MINUTE_US, SECOND
 from dispatcher.measures import Window
@@ -52,6 +53,7 @@ def list_assumptions(
     if not (trace.metadata.instance_set or experiment.own_travel):
         lines += _describe_speeds(experiment, trace)
         lines += _describe_tariffs(experiment, trace)
+        lines += _describe_tax(experiment)
 
     reactions = describe_reactions(experiment.behaviour, experiment.variants)
     lines.append(
@@ -160,3 +162,12 @@ def _describe_tariffs(experiment: Experiment, trace: Trace) -> Iterator[str]:
         f"Tariff: the policy {baseline.name} sets {' and '.join(unfitted)} without a fit to records. Earnings and the"
         f" take rate depend on this. {first_step} gig calibrate, and pass its policy.toml as --policy."
     )
+
+
+def _describe_tax(experiment: Experiment) -> Iterator[str]:
+    baseline = experiment.variants[0].policy
+    if baseline.tax_basis_points:
+        yield (
+            f"Tax: fares include {format_percent(baseline.tax_basis_points)} tax under the policy {baseline.name}. The"
+            " take rate is computed after tax. Set tax_basis_points to the rate in the trace's city."
+        )

@@ -21,6 +21,7 @@ from tests.support.data import require_data
 
 GENERATED = research.generate_trace(requests=80, couriers=12, hours=(17, 19))
 BEHAVIOURS = st.sampled_from(["taxi", "lively", "taxi+reactions"])
+TAXES = st.sampled_from([0, 887])
 
 
 def record(*, shifts: bool, durations: bool, amounts: bool, share: float = 1.0) -> Trace:
@@ -39,12 +40,12 @@ def record(*, shifts: bool, durations: bool, amounts: bool, share: float = 1.0) 
     )
 
 
-@given(st.booleans(), st.booleans(), st.booleans(), st.booleans(), st.booleans(), BEHAVIOURS)
+@given(st.booleans(), st.booleans(), st.booleans(), st.booleans(), st.booleans(), BEHAVIOURS, TAXES)
 def test_an_input_is_listed_exactly_when_it_is_not_recorded(
-    shifts: bool, durations: bool, amounts: bool, is_fitted: bool, is_sampled: bool, behaviour: str
+    shifts: bool, durations: bool, amounts: bool, is_fitted: bool, is_sampled: bool, behaviour: str, tax: int
 ) -> None:
     trace = record(shifts=shifts, durations=durations, amounts=amounts, share=0.1 if is_sampled else 1.0)
-    policy = research.load_policy("plain", {"name": "calibrated" if is_fitted else "plain"})
+    policy = research.load_policy("plain", {"name": "calibrated" if is_fitted else "plain", "tax_basis_points": tax})
     variants = (Variant("only", policy),)
     experiment = Experiment(trace=Path(), variants=variants, behaviour=behaviours.load(behaviour), seeds=(1,))
 
@@ -54,6 +55,7 @@ def test_an_input_is_listed_exactly_when_it_is_not_recorded(
         "Shifts": not shifts,
         "Speeds": not durations,
         "Tariff": not (amounts and is_fitted),
+        "Tax": tax > 0,
         "Sample": is_sampled,
         "Behaviour": True,
         "Elasticities": "reactions" in behaviour,
