@@ -538,7 +538,9 @@ def _describe_standing_rule(rule: pb.StandingRule, language: Language) -> str:
     )
 
     if rule.level == pb.STANDING_LEVEL_WATCH:
-        return language.gettext("If {condition}, your account will be put on watch.", condition=condition)
+        return language.gettext(
+            "If {condition}, your account will be marked as “on watch”, which is only a warning.", condition=condition
+        )
     return language.gettext("If {condition}, a person will review your account.", condition=condition)
 
 

@@ -26,7 +26,7 @@ _CONSEQUENCES = {
     pb.STANDING_LEVEL_UNDER_REVIEW: N_("A person will review your account. Nothing else changes until they decide."),
 }
 
-OFFER_BY_OPERATOR = N_("An operator chose you for this job. You can see why in their decision {decision_id}.")
+OFFER_BY_OPERATOR = N_("An operator chose you for this job. To find out why, see decision {decision_id}.")
 
 BY_THE_HOUR = N_("You're paid by the hour, so there's no separate pay for this job.")
 RESERVED = N_("You reserved and confirmed this job.")
@@ -64,10 +64,10 @@ INTERVENTIONS = require_exhaustive(
         pb.INTERVENTION_KIND_CHANGE_STOP: N_("An operator corrected {stop} for job {jobs}."),
         pb.INTERVENTION_KIND_EDIT_JOB: N_("An operator edited job {jobs}."),
         pb.INTERVENTION_KIND_COMPLETE_JOB: N_("An operator marked job {jobs} as completed."),
-        pb.INTERVENTION_KIND_ACCEPT_REPORT: N_("An operator accepted a delayed report for job {jobs}."),
-        pb.INTERVENTION_KIND_REFUSE_REPORT: N_("An operator rejected a delayed report for job {jobs}."),
+        pb.INTERVENTION_KIND_ACCEPT_REPORT: N_("An operator accepted a late report for job {jobs}."),
+        pb.INTERVENTION_KIND_REFUSE_REPORT: N_("An operator rejected a late report for job {jobs}."),
         pb.INTERVENTION_KIND_RECORD_STEP: N_("An operator recorded progress on job {jobs} at {stop}."),
-        pb.INTERVENTION_KIND_REQUEUE_JOB: N_("An operator put job {jobs} back in the queue after it expired."),
+        pb.INTERVENTION_KIND_REQUEUE_JOB: N_("Job {jobs} had expired, and an operator put it back in the queue."),
         pb.INTERVENTION_KIND_HAND_OVER_JOB: N_("An operator gave job {jobs} to another courier after pickup."),
         pb.INTERVENTION_KIND_HAND_OVER_ROUTE: N_("An operator gave your route to another courier."),
         pb.INTERVENTION_KIND_MARK_RESOLVED: N_("An operator marked a problem with job {jobs} as resolved."),
@@ -99,8 +99,8 @@ INTERVENTIONS = require_exhaustive(
         pb.INTERVENTION_KIND_SET_CLIENT_TARIFF: N_("An operator changed your rates for new jobs."),
         pb.INTERVENTION_KIND_PIN_SERIES: N_("An operator assigned you to a recurring order."),
         pb.INTERVENTION_KIND_UNPIN_SERIES: N_("An operator took you off a recurring order."),
-        pb.INTERVENTION_KIND_PAUSE_INTAKE: N_("An operator paused new pickups in {zone}."),
-        pb.INTERVENTION_KIND_RESUME_INTAKE: N_("An operator resumed new pickups in {zone}."),
+        pb.INTERVENTION_KIND_PAUSE_INTAKE: N_("An operator closed {zone} to new pickups."),
+        pb.INTERVENTION_KIND_RESUME_INTAKE: N_("An operator reopened {zone} to new pickups."),
     },
     get_enum_numbers(pb.InterventionKind),
     "sentences about interventions of operators",

@@ -68,7 +68,7 @@ SENTENCES = require_exhaustive(
         pb.REASON_CODE_EXPENSE: "{word}",
         pb.REASON_CODE_EXPENSE_REFUNDED: N_("{word}, reimbursed by the client"),
         pb.REASON_CODE_FLOOR_ONLINE: N_("hourly guarantee: {rule} online"),
-        pb.REASON_CODE_FLOOR_ENGAGED: N_("guarantee for time on jobs: {rule}"),
+        pb.REASON_CODE_FLOOR_ENGAGED: N_("guaranteed pay for time on jobs: {rule}"),
         pb.REASON_CODE_FLOOR_TRIP: N_("trip guarantee: {rule}"),
         pb.REASON_CODE_FOR_HOURS: "{rate}/h × {duration}",
         pb.REASON_CODE_FOR_MILES: N_("{rate}/mile × {miles} miles (estimated)"),
@@ -79,7 +79,7 @@ SENTENCES = require_exhaustive(
         pb.REASON_CODE_BY_UTILISATION: N_("({rule}) / {share} utilisation"),
         pb.REASON_CODE_HOURLY_FLOOR: N_("hourly guarantee: {rate}/h × {duration} online"),
         pb.REASON_CODE_ENGAGED_FLOOR: N_(
-            "guarantee for time on jobs: {share} × {per_hour}/h × {duration} + {per_mile}/mile × {miles} miles"
+            "guaranteed pay for time on jobs: {share} × {per_hour}/h × {duration} + {per_mile}/mile × {miles} miles"
         ),
         pb.REASON_CODE_JOB_FLOOR: N_(
             "trip guarantee: ({per_mile}/mile × {miles} miles + {per_minute}/min × {duration}) / {share} utilisation"
@@ -131,7 +131,9 @@ SENTENCES = require_exhaustive(
         pb.REASON_CODE_BREAKS_CAPACITY_WHEELCHAIRS: N_("not enough wheelchair spaces ({amount} short)"),
         pb.REASON_CODE_BREAKS_SKILLS: N_("the courier is missing {amount} of the required skills"),
         pb.REASON_CODE_BREAKS_REACH: N_("the pickup is {duration} too far away"),
-        pb.REASON_CODE_BREAKS_EXCLUDED: N_("the courier is blocked for this client, or recently declined the job"),
+        pb.REASON_CODE_BREAKS_EXCLUDED: N_(
+            "the courier is blocked from this client's jobs, or recently declined this job"
+        ),
         pb.REASON_CODE_BREAKS_SHIFT_END: N_("the pickup is {duration} after the end of the shift"),
         pb.REASON_CODE_BREAKS_RESERVED: N_("the courier would be {duration} late for a reserved job"),
         pb.REASON_CODE_BREAKS_LATEST: N_("{duration} after the latest allowed time"),

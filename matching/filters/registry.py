@@ -191,14 +191,14 @@ class Reach(ArrivalFilter):
         return pickups.travel_s, self.problem.reach_s()[pickups.job]
 
 
-EXCLUDED = Constraint("excluded", "the courier is blocked for this client, or recently declined the job")
+EXCLUDED = Constraint("excluded", "the courier is blocked from this client's jobs, or recently declined this job")
 
 
 class Blocked(ExclusionFilter):
     """There is no block between the client and the courier."""
 
     number = EligibilityFilter.BLOCKED
-    why_job_waits = "blocked for this client"
+    why_job_waits = "blocked from this client's jobs"
     why_no_offer = "you are blocked from matches with this client"
     constraint = EXCLUDED
 

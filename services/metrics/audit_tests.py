@@ -30,9 +30,19 @@ AUDIT_TESTS = (
     AuditTest("pay:attempt", "Pay for repeat offers", "%", "difference in pay when a job is offered again"),
     AuditTest("pay:rating", "Pay by rating", "%", "difference in pay for better-rated couriers"),
     AuditTest(
-        "offers:acceptance_rate", "Offers by acceptance rate", "s", "head start for couriers who accept more often"
+        "offers:acceptance_rate", "Offers by acceptance rate", "s", "priority given to couriers who accept more often"
     ),
-    AuditTest("offers:just_declined", "Offers after a decline", "s", "head start in the 3 min after a decline"),
-    AuditTest("offers:decline_streak", "Offers after two declines", "s", "head start after two declines in a row"),
-    AuditTest("offers:rating", "Offers by rating", "s", "head start for better-rated couriers"),
+    AuditTest(
+        "offers:just_declined",
+        "Offers after a decline",
+        "s",
+        "priority given to couriers who declined in the last 3 min",
+    ),
+    AuditTest(
+        "offers:decline_streak",
+        "Offers after two declines",
+        "s",
+        "priority given to couriers who declined twice in a row",
+    ),
+    AuditTest("offers:rating", "Offers by rating", "s", "priority given to better-rated couriers"),
 )

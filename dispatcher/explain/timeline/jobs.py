@@ -386,13 +386,13 @@ def describe_correction(body: pb.JobCorrected | pb.LostJobCompleted, narrator: N
 
 
 def describe_late_completion(body: pb.LostJobCompleted, narrator: Narrator) -> str:
-    message = N_("The work in {courier}'s delayed report was accepted.")
+    message = N_("{courier}'s report arrived late, and the work in it was accepted.")
     sentence = narrator.gettext(message, courier=body.courier_id or body.job.courier_id)
     return join_sentences(sentence, describe_reports(body.reports, narrator))
 
 
 def describe_late_report(body: pb.WorkReportedLate, narrator: Narrator) -> str:
-    sentence = narrator.gettext("An operator needs to review a delayed report.")
+    sentence = narrator.gettext("An operator needs to review a report that arrived late.")
     return join_sentences(sentence, describe_reports(body.reports, narrator), describe_reason(body.reason, narrator))
 
 

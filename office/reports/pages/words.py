@@ -24,9 +24,8 @@ def _get_enum_names(enum: object) -> set[str]:
 
 
 BOOKED = N_(
-    "Pay is counted on the day it is recorded. Pay floor top-ups are counted at the end of the shift or "
-    "pay period. The overall figures include late payments to people who were not online during the "
-    "period."
+    "Pay is counted on the day it is recorded. Top-ups to the guaranteed minimum are counted at the end of the shift "
+    "or pay period. Totals include payments for earlier work to people who were not online during the period."
 )
 DIVISIONS = {
     "activity": N_("By activity level"),
@@ -95,7 +94,7 @@ FILTERS = require_exhaustive(
         "nearest": N_("enough other couriers were closer"),
         "zone": N_("vehicle not allowed in the zone"),
         "queue": N_("others were ahead in the queue"),
-        "blocked": N_("blocked for this client"),
+        "blocked": N_("blocked from this client's jobs"),
         "destination": N_("not on the way to their chosen destination"),
         "promise": N_("would miss a promised time"),
         "pickup_limit": N_("likely to get a closer ride soon"),

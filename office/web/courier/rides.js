@@ -38,9 +38,9 @@ export function rideFacts({ job, name, cash }) {
   const hasNotice = cash && !hasTaximeter;
   return [
     [gettext("Rider"), rider],
-    [gettext("Party"), describeLoad(pickup.loaded)],
+    [gettext("Party"), describeLoad(pickup.loaded), "quantity"],
     [gettext("Ordered by"), job.clientName !== rider && job.clientName],
-    [gettext("Fare to collect"), !hasNotice && fare && amount],
+    [gettext("Fare to collect"), !hasNotice && fare && amount, "quantity"],
     expensesFact(job),
   ];
 }

@@ -427,12 +427,12 @@ function factsOf(stop) {
   const deliveryFacts = [
     [gettext("Ask for"), stop.name.contact],
     [gettext("Client"), clientName],
-    [gettext("Goods"), !goodsOf(stop) && describeLoad(stops[0].loaded)],
+    [gettext("Goods"), !goodsOf(stop) && describeLoad(stops[0].loaded), "quantity"],
   ];
   return [
     ...(stop.isRide ? rideFacts(stop) : deliveryFacts),
     [gettext("Time"), windowOf(stop)],
-    [gettext("Reference"), reference],
+    [gettext("Reference"), reference, "reference"],
     [gettext("You need"), PROOFS[stop.proof]?.[0]],
   ];
 }
@@ -470,16 +470,15 @@ export function visitCard(visit) {
   const phone = shared(phoneOf);
   const goods = isAlone && goodsOf(stop);
   // With several jobs, quantities stay in each job's row, so that they aren't mistaken for totals.
-  const isOwn = (name) => !isAlone && [gettext("Goods"), gettext("Party"), gettext("Fare to collect")].includes(name);
-  const facts = factsOf(stop).map(([name]) => [
+  const facts = factsOf(stop).map(([name, , kind]) => [
     name,
-    !isOwn(name) && shared((other) => Object.fromEntries(factsOf(other))[name]),
+    (isAlone || kind !== "quantity") && shared((other) => Object.fromEntries(factsOf(other))[name]),
   ]);
   /** @param {DescribedStop} jobStop */
   const row = (jobStop) => {
     const own = factsOf(jobStop)
-      .filter(([name, value]) => value && !Object.fromEntries(facts)[name] && name !== gettext("Reference"))
-      .map((fact) => fact.join(": "));
+      .filter(([name, value, kind]) => value && !Object.fromEntries(facts)[name] && kind !== "reference")
+      .map(([name, value]) => `${name}: ${value}`);
     const onchange = ({ target }) => (target.checked ? notReady.delete(jobStop.key) : notReady.add(jobStop.key));
     const notes = [
       stopName(jobStop.job.stops.at(-1)).address,

@@ -158,7 +158,7 @@ export function openAction(action, about) {
     el("div", { role: "status" }, effects),
     problem,
     usual.length > 0 &&
-      el("fieldset", { class: "reasons" }, el("legend", {}, gettext("Confirm with a reason")), ...usual),
+      el("fieldset", { class: "reasons" }, el("legend", {}, gettext("Choose a reason to confirm")), ...usual),
     written,
   );
   const dialog = openDialog(`${action.name}: ${about.title}`, form, "narrow");

@@ -245,7 +245,9 @@ const SERIES_ACTIONS = {
     reasons: [COURIER_ASKED, NO_CONTACT],
   },
 };
-const TOUR_ACTIONS = { ASSIGN_JOB: { ...CHOICES_OF_COURIER.ASSIGN_JOB, name: gettext("Give the tour to a courier") } };
+const TOUR_ACTIONS = {
+  ASSIGN_JOB: { ...CHOICES_OF_COURIER.ASSIGN_JOB, name: gettext("Assign the tour to a courier") },
+};
 /** @type {Action} */
 const ADMIT_COURIER = {
   name: gettext("Approve"),

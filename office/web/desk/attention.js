@@ -40,7 +40,7 @@ const KINDS = {
   restored: [gettext("restored from a backup"), "", "warn"],
   review_due: [gettext("review due"), "review", "warn"],
   postponed_erasure: [gettext("erasure pending"), "account", "warn"],
-  doubtful_rate: [gettext("pay rate to check"), "", "warn"],
+  doubtful_rate: [gettext("pay rate needs checking"), "", "warn"],
   stale_position: [gettext("no location"), "courier", "warn"],
 };
 const TITLE = document.title;

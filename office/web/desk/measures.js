@@ -39,7 +39,7 @@ function showRound(round) {
     [gettext("jobs"), number(round.jobs)],
     [gettext("couriers"), number(round.couriers)],
     [gettext("offers made"), number(round.offers)],
-    [gettext("held for a better courier"), number(round.held)],
+    [gettext("waiting for a better-placed courier"), number(round.held)],
     [gettext("bundled"), number(round.bundled)],
     [gettext("no eligible courier"), round.stranded == null ? "–" : number(round.stranded)],
     [gettext("duration"), stages ? `${number(Math.ceil(10 * total(round.stages_ms)) / 10)} ms` : "–", stages],

@@ -1,4 +1,4 @@
-// Time travel: shows the market as it was at an earlier moment, either as a still or as playback.
+// History: shows the market as it was at an earlier moment, either as a still or as playback.
 import { stream } from "/assets/shared/calls.js";
 import { $ } from "/assets/shared/elements.js";
 import { exactTime, localTime, share, timestamp, typedTime } from "/assets/shared/formats.js";

@@ -159,7 +159,7 @@ export function personButtons(profile, role, done) {
   const name = nameOf(personId);
   const explained = (text) => [el("p", {}, text)];
   const titles = [
-    role === "courier" ? gettext("Name, phone and status") : gettext("Name, phone and goods type"),
+    role === "courier" ? gettext("Name, phone and status") : gettext("Name, phone and type of goods"),
     gettext("New link"),
     gettext("Sign out everywhere"),
   ];

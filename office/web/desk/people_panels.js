@@ -119,7 +119,7 @@ function runPart(title, { stops, jobs = [], warnings = [] }) {
       warnings.length > 0 && el("ul", { class: "effects notice warn" }, ...warnings.map((text) => el("li", {}, text))),
       stopList(items),
       planned.length > 0 &&
-        el("p", { class: "quiet" }, gettext("Provisional and may still change: {jobs}", { jobs: planned.join(" ") })),
+        el("p", { class: "quiet" }, gettext("Planned, but may still change: {jobs}", { jobs: planned.join(" ") })),
     )
   );
 }

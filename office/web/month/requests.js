@@ -75,7 +75,9 @@ export async function settle(month, openPeriods, { partMinorUnits, reference, re
     await ask("OperationsService/SettleMonth", request).catch((problem) => {
       throw problem.code === "failed_precondition"
         ? new Error(
-            gettext("An amount changed in the meantime and wasn’t settled. Check the new amounts and try again."),
+            gettext(
+              "One of the amounts has just changed, so it wasn’t settled. Check the updated amounts and try again.",
+            ),
           )
         : problem;
     });

@@ -18,7 +18,7 @@ const LABELS = {
   netting: gettext("offset"),
   // Eligibility filters
   reach: gettext("too far away"),
-  nearest: gettext("not among the nearest"),
+  nearest: gettext("not one of the nearest couriers"),
   promise: gettext("would be late"),
   truncated: gettext("not checked in time"),
   pickup_limit: gettext("nearer ride likely"),

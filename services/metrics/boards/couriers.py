@@ -306,7 +306,7 @@ INCENTIVES = Board(
 AUDIT = Row("Are couriers treated differently?", panels=(), audit_tiles=AUDIT_TESTS)
 
 DECIDERS = Row(
-    "Who makes the decisions that affect people?",
+    "Who makes decisions about couriers and clients?",
     (
         number(
             "Automated offers",
@@ -333,7 +333,7 @@ DECIDERS = Row(
         ),
         stack(
             "Decisions per hour",
-            "Decisions that affect people, grouped by who made them.",
+            "Decisions about couriers and clients, grouped by who made them.",
             Unit.PER_HOUR,
             {"{{decider}}": per_hour("gig_decisions_total", by="decider")},
         ),
@@ -379,13 +379,13 @@ REVIEWS = Row(
         ),
         number(
             "Reviewer agreement (0 = chance, 1 = full)",
-            "How well first and second opinions agree (Cohen's kappa). 1 is full agreement, and 0 is no better "
+            "How often two reviewers reach the same decision (Cohen's kappa). 1 is full agreement, and 0 is no better "
             "than chance.",
             Unit.INDEX,
             current("gig_review_kappa"),
             present=("reviewer_agreement", ""),
             span=Span.LOG,
-            empty="No second opinions yet, or all opinions are the same",
+            empty="No second reviews yet, or every review had the same outcome",
             limit=Limit(0.2, "ReviewersDisagree", below=True),
         ),
         lines(

@@ -51,11 +51,14 @@ def test_each_preset_has_twelve_paragraphs_with_its_floors_and_the_same_numbers_
 
 def test_each_rule_on_standing_has_its_threshold_and_its_consequence() -> None:
     assert describe_standing_rules(PLAIN) == [
-        "If your score is clearly below 4.2 after 20 or more ratings, your account will be put on watch.",
+        (
+            "If your score is clearly below 4.2 after 20 or more ratings, your account will be marked as “on watch”, "
+            "which is only a warning."
+        ),
         "If your score is clearly below 3.8 after 40 or more ratings, a person will review your account.",
         (
             "If you've accepted 20 or more jobs and given up more than 25 % of them before pickup, your account will "
-            "be put on watch."
+            "be marked as “on watch”, which is only a warning."
         ),
         (
             "If safety reports about you add up to 2 (some reports count for less than others), a person will review "

@@ -71,7 +71,7 @@ NO_SUCH_EVENTS = {
     "No alerts are firing",
     "No jobs with a promised time in this period",
     "No appeals decided in this period",
-    "No second opinions yet, or all opinions are the same",
+    "No second reviews yet, or every review had the same outcome",
     "Not audited yet",
     "No tracked jobs completed in this period",
     "No traffic data yet",

@@ -259,7 +259,7 @@ async def test_employed_couriers_work_a_day_with_the_phone_in_the_pocket() -> No
             await send_positions(traccar, osmand, row, await anna.now())
 
             await desk.locator("[data-group=tours]").get_by_role("link", name=re.compile("2 jobs.*Anna")).click()
-            await confirm(await act(desk, "Give the tour to a courier"))
+            await confirm(await act(desk, "Assign the tour to a courier"))
             push = await pushes.next()
             assert await show(anna.page.context, push) == "You have a new assignment"
             await anna.page.goto(push.content["url"])

@@ -96,7 +96,7 @@ async def test_a_new_courier_gets_a_job_finds_nobody_and_is_replaced_by_one_who_
         await expect(back).to_contain_text("#2 #3 · Pau Riera")
         await expect(job_row(screen, tour[1])).to_have_count(0)
         await back.click()
-        await expect(screen.locator("#subject-need")).to_contain_text("Give the tour to a courier")
+        await expect(screen.locator("#subject-need")).to_contain_text("Assign the tour to a courier")
         await screen.get_by_role("button", name="Mark as resolved").click()
         await confirm(screen.get_by_role("form", name="Mark as resolved"))
         await expect(back).to_have_count(0)

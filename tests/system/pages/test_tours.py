@@ -52,7 +52,7 @@ async def place_parcels(desk: Desk) -> list[pb.Job]:
 @pytest.mark.usefixtures("large_libraries")
 async def test_a_tour_goes_from_the_desk_to_the_first_door(desk: Desk, screen: Page, browser: Browser) -> None:
     await desk.open(screen, "?client=books")
-    await act(screen, "Name, phone and goods type")
+    await act(screen, "Name, phone and type of goods")
     dialog = screen.get_by_role("dialog")
     await dialog.get_by_label("Name").fill("Books & Co")
     await dialog.get_by_label("Usual goods").select_option(label="Parcel: multi-stop route")
@@ -74,7 +74,7 @@ async def test_a_tour_goes_from_the_desk_to_the_first_door(desk: Desk, screen: P
         await tours.get_by_role("link", name=re.compile(r"Bookshop 26 jobs · [\d.]+\skm bo")).click()
         await expect(screen.locator("#subject-jobs li")).to_have_count(PARCELS)
         await check_accessible(screen)
-        form = await act(screen, "Give the tour to a courier")
+        form = await act(screen, "Assign the tour to a courier")
         await expect(form).to_contain_text("will get an offer")
         await confirm(form)
         await expect(tours).to_be_hidden()

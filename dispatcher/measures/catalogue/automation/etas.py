@@ -153,7 +153,7 @@ class Promises:
     parts={
         "hit rate": "completed on time",
         "published rate": "predicted on-time rate",
-        "jobs": Part("jobs with a promised time", Unit.COUNT),
+        "jobs": Part("jobs with a promised arrival time", Unit.COUNT),
     },
     formula="jobs completed by the promised time divided by completed jobs with a promise from the market; mean "
     "published probability",

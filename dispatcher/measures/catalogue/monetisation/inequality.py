@@ -62,7 +62,7 @@ def inequality(population: Population) -> dict[str, float | None]:
     unit=Unit.NUMBER,
     parts={
         "gini": "Gini index, from 0 (equal pay) to 1 (maximum inequality)",
-        "theil": "Theil index, from 0 (equal pay) upwards",
+        "theil": "Theil index (0 is equal pay, and higher is less equal)",
     },
     formula="Gini index: mean absolute difference between pairs of couriers, divided by twice the mean earnings; "
     "Theil index: mean of r times the natural logarithm of r, where r is a courier's earnings relative to the "

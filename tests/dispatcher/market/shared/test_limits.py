@@ -202,7 +202,7 @@ def test_a_new_shop_gets_every_courier_whom_nobody_else_needs() -> None:
     now = PositionDelta.none(), harness.now
     assert harness.market.estimate_availability(spec().pickup.position, pb.JOB_KIND_RIDE, *now).wait_s is not None
     harness.place("ann", "ann")
-    assert "Other clients' jobs have priority" in harness.market.explain_wait("shop-59", *now).sentence
+    assert "Other clients' jobs come first" in harness.market.explain_wait("shop-59", *now).sentence
     accepted = accept_all(harness)
     assert (len(accepted), "ann" in accepted) == (12, True)
 
