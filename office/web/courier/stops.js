@@ -296,9 +296,7 @@ function failuresAt(stop) {
     canFail && [
       gettext("Nobody is there"),
       isDoor
-        ? gettext(
-            "You may need to try again or return the goods. You’ll see the next step as soon as you have a connection.",
-          )
+        ? gettext("You may need to try again or return the goods. You’ll see the next step once your report is sent.")
         : gettext("Keep the goods for now. Dispatch will be told."),
       "FAILED",
       ending(stop),

@@ -60,6 +60,7 @@ export function refund() {
   return {
     controls: [field(amountLabel(), amount, gettext("Leave blank for a full refund."))],
     values: () => (amount.value.trim() ? { refundMinorUnits: minorUnitsOf(amount.value) } : { refundAll: true }),
+    refusals: { REFUND_TOO_HIGH: gettext("That’s more than is left to refund. Enter less, or leave it blank.") },
   };
 }
 

@@ -118,7 +118,7 @@ async function loadStatement() {
     ),
   );
   drawAccount(currency);
-  if (viewer.role === "courier") drawReceipt(statement);
+  drawReceipt(statement);
 }
 
 /**
@@ -185,13 +185,17 @@ function drawAccount(currency) {
   $("transfers").replaceChildren(
     table(
       gettext("Cash and settlements"),
-      [gettext("time"), gettext("item"), gettext("reference"), [gettext("amount"), "number"]],
+      [gettext("time"), gettext("item"), [gettext("amount"), "number"]],
       transfers
         .toReversed()
         .map((line) => [
           timeAndJob(line),
-          el("div", {}, lineOf(line), el("div", { class: "quiet" }, ACCOUNTS[line.account])),
-          line.rule ?? "",
+          el(
+            "div",
+            {},
+            lineOf(line),
+            ...[ACCOUNTS[line.account], line.rule].map((note) => el("div", { class: "quiet" }, note)),
+          ),
           [money(line.minorUnits, currency), "number"],
         ]),
     ),
@@ -235,7 +239,6 @@ function drawHours() {
 let shownSheet = "";
 
 async function loadTimesheet() {
-  if (viewer.role !== "courier") return;
   const month = chosenDate().slice(0, 7);
   const months = [month, monthAfter(month, -1)];
   const sheets = await Promise.all(months.map((month) => ask("PayService/GetTimesheet", { courierId: me, month })));
@@ -414,13 +417,8 @@ async function load() {
     return;
   }
   busy = true;
-  const parts = await Promise.allSettled([
-    loadStatement(),
-    loadTimesheet(),
-    loadDecisions(),
-    loadStanding(),
-    loadMeasures(),
-  ]);
+  const work = viewer.role === "courier" ? [loadStatement(), loadTimesheet(), loadMeasures()] : [];
+  const parts = await Promise.allSettled([...work, loadDecisions(), loadStanding()]);
   // A courier who has never been online has no measures yet.
   const problem = parts
     .map((part) => part.status === "rejected" && part.reason)

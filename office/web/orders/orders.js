@@ -77,7 +77,7 @@ function priceOf(job) {
   // Use the quoted fare for open jobs, because a handover sets `money` before the fare has been charged.
   if (!ENDED.includes(job.state)) return moneyOf(job.fare.total);
   if (!job.money) return "";
-  return money(job.kind === RIDE ? totalOf(job.money) : job.money.fareMinorUnits, market.currency);
+  return money(totalOf(job.money), market.currency);
 }
 
 /**
@@ -232,7 +232,7 @@ function stopItem(stop) {
 
 /** @param {api.Job} job */
 function factsOf(job) {
-  const { collectMinorUnits, code } = dropoffOf(job);
+  const { collectMinorUnits, cashTaken, code } = dropoffOf(job);
   const { contactName, phone, instructions } = contactOf(job);
   const isEstimated = !job.readyTime && BEFORE_PICKUP.includes(job.state);
   const words = wordsOf(job.kind);
@@ -246,12 +246,13 @@ function factsOf(job) {
     [gettext("Vehicle"), describeVehicle(job.courier?.vehicle)],
     [gettext("Number to call"), phoneLink(job.courier?.phone)],
     [gettext("Party"), isRide && describeLoad(job.stops[0].loaded)],
-    [priceLabel(job, policy), !(isRide && hasEnded) && priceOf(job)],
+    [priceLabel(job, policy), !hasEnded && priceOf(job)],
     [gettext("Payment"), isRide && (job.paysCash ? gettext("In the car") : gettext("On account"))],
     [words.promise, !hasEnded && shortTime(job.promiseTime)],
     [gettext("Ready at"), shortTime(job.readyTime)],
     [gettext("Estimated ready time"), isEstimated && shortTime(job.estimatedReadyTime)],
     [gettext("Cash to collect"), collectMinorUnits && money(collectMinorUnits, market.currency)],
+    [gettext("Cash collected"), cashTaken && money(cashTaken.minorUnits, market.currency)],
     [gettext("Pickup code"), job.stops[0].code],
     [words.code, code],
     [words.notes, instructions],
@@ -269,7 +270,7 @@ function details(job) {
     changeSentence(job) && el("p", { class: "notice warn" }, changeSentence(job)),
     el("ol", { class: "steps" }, ...routeOf(job).map(stopItem)),
     factsOf(job),
-    job.kind === RIDE && ENDED.includes(job.state) && billOf(job),
+    ENDED.includes(job.state) && billOf(job),
     ...(job.proofs ?? []).map(({ sha256 }) => proofImage(job.jobId, sha256)),
   );
 }

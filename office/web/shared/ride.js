@@ -17,7 +17,7 @@ export const EXPENSES = {
   EXPENSE_KIND_CONGESTION_CHARGE: gettext("Congestion charge"),
   EXPENSE_KIND_AIRPORT_FEE: gettext("Airport fee"),
 };
-// The label for any part of the charge that is not itemised, keyed by the ride's state.
+// The label for any part of the charge that is not itemised, keyed by the job's state.
 const REMAINDERS = {
   JOB_STATE_COMPLETED: gettext("Adjustment"),
   JOB_STATE_CANCELLED: gettext("Cancellation fee"),
@@ -38,8 +38,8 @@ function lineName({ kind, rule }) {
 }
 
 /**
- * Create the bill for a finished ride, or return null if nothing was charged.
- * @param {Partial<api.Job>} ride
+ * Create the bill for a finished job, or return null if nothing was charged.
+ * @param {Partial<api.Job>} job
  */
 export function billOf({ state, fare, expenses = [], money: totals = {} }) {
   const total = totalOf(totals);

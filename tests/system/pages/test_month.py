@@ -61,7 +61,7 @@ async def test_a_month_is_read_exported_and_settled_as_it_is_shown(browser: Brow
         assert second >= 2050 > fare  # surge may come on top
         await page.get_by_role("button", name="Mark all as settled").click()
         await page.get_by_role("button", name="Confirm").click()
-        await expect(page.locator("#month").get_by_role("alert")).to_contain_text("An amount changed")
+        await expect(page.locator("#month").get_by_role("alert")).to_contain_text("amounts has just changed")
         await expect(row.locator(".open")).to_have_text(f"${(fare - 125 + second) / 100:.2f}")
         await page.get_by_role("button", name="Mark all as settled").click()
         await page.get_by_role("button", name="Confirm").click()
@@ -131,3 +131,35 @@ async def test_cash_is_handed_in_netted_and_reversed_apart_from_the_pay(browser:
         await expect(page.locator("#account")).to_have_text(
             f"Pay: you are owed ${pay - 1:.2f}. You have $34.00 in cash to hand in."
         )
+
+
+async def test_a_shop_sees_missing_cash_and_refunds_and_the_courier_reads_the_cash_on_a_phone(browser: Browser) -> None:
+    async with (
+        running_desk() as desk,
+        AsyncOperatorClient(desk.process.target, "olu", desk.process.wallet.token("operator", "olu")) as olu,
+        await browser.new_context(viewport={"width": 360, "height": 740}) as context,
+    ):
+        page = await context.new_page()
+        bo = await desk.courier("bo", HERE)
+        job = await desk.job("bakery", HERE, kind=pb.JOB_KIND_DELIVERY, collect_minor_units=1800)
+        await bo.accept((await bo.offer()).offer_id)
+        await bo.report(job.job_id, "PICKED_UP")
+        short = {"cash_minor_units": 1500, "cash_reason": "no change"}
+        await bo.done(progress=pb.Progress(job_id=job.job_id, step=pb.PROGRESS_STEP_COMPLETED, **short))
+        await olu.intervene("INTERVENTION_KIND_REFUND", "cold bread", job_ids=[job.job_id], refund_minor_units=150)
+
+        bakery = desk.process.wallet.token("client", "bakery")
+        await page.goto(f"{desk.url}/orders#token={bakery}")
+        await page.get_by_text(f"#{job.number}").click()
+        await expect(page.get_by_role("dialog")).to_contain_text("Cash to collect$18.00Cash collected$15.00")
+        await expect(page.locator(".bill")).to_contain_text("Refund-$1.50")
+
+        await page.goto(f"{desk.url}/me")
+        await expect(page.locator("#decisions")).to_contain_text("refunded")
+        await expect(page.locator("#problem")).to_be_empty()
+
+        await page.evaluate("localStorage.setItem('language', 'fr')")
+        await open_signed_out(page, f"{desk.url}/me#token={desk.process.wallet.token('courier', 'bo')}")
+        await page.locator("#pay-title").click()
+        await expect(page.locator("#transfers")).to_contain_text("15,00")
+        assert await page.locator("#transfers").evaluate("(table) => table.scrollWidth <= table.clientWidth")
