@@ -31,13 +31,13 @@ COST_TERMS = {
         "time to the pickup",
         "Closer couriers get priority. Each minute of travel time to the pickup adds {seconds} seconds to the time "
         "cost.",
-        "For parcels on a multi-stop route, the time to the pickup doesn't affect who gets the job.",
+        "For parcels on a multi-stop route, the time to the pickup isn't added to the time cost as a separate factor.",
     ),
     "lateness": Term(
         "pickup delay",
         "The system avoids keeping clients waiting. Each minute of pickup delay adds {seconds} seconds to the time "
         "cost.",
-        "For parcels on a multi-stop route, pickup delays don't affect who gets the job.",
+        "For parcels on a multi-stop route, pickup delays aren't added to the time cost as a separate factor.",
     ),
     "overdue": Term(
         "late arrival",
@@ -49,7 +49,7 @@ COST_TERMS = {
         "detours",
         "Direct routes are preferred. Each minute spent on detours adds {seconds} seconds to the time cost.",
         "Time lost by using a slower vehicle counts as a detour. For parcels on a multi-stop route, other detours "
-        "don't affect who gets the job.",
+        "aren't added to the time cost as a separate factor.",
     ),
     "waiting_at_pickup": Term(
         "waiting at the pickup",

@@ -340,10 +340,10 @@ def explain_surge_share(pay: pb.Price, language: Language = ENGLISH) -> str:
 
 ACCOUNTS = {
     pb.ACCOUNT_CLIENT: N_("This applies to fares."),
-    pb.ACCOUNT_COURIER: N_("This applies to your pay."),
-    pb.ACCOUNT_REVIEWER: N_("This applies to your pay for reviews."),
-    pb.ACCOUNT_COURIER_CASH: N_("This applies to the cash you collected."),
-    pb.ACCOUNT_CLIENT_CASH: N_("This applies to the cash collected on your behalf."),
+    pb.ACCOUNT_COURIER: N_("This applies to pay."),
+    pb.ACCOUNT_REVIEWER: N_("This applies to pay for reviews."),
+    pb.ACCOUNT_COURIER_CASH: N_("This applies to cash that the courier collected."),
+    pb.ACCOUNT_CLIENT_CASH: N_("This applies to cash collected on the client's behalf."),
 }
 _DIRECTIONS = {
     pb.PAYMENT_DIRECTION_PERSON_PAYS: N_("You owed this amount."),

@@ -14,6 +14,7 @@ from dispatcher.explain.sentences import ACCOUNTS, join_sentences
 from dispatcher.languages import N_, quantities
 from dispatcher.languages.quantities import describe_trip_estimate, get_line_name
 from dispatcher.languages.reasons import format_record_reason
+from dispatcher.languages.stored_reasons import format_stored_reason
 from dispatcher.ledger.accounts import COURIER_CASH
 from dispatcher.ledger.journal import CLIENT, COURIER
 from dispatcher.market.job_model.stops import (
@@ -102,7 +103,9 @@ def describe_top_up(line: pb.PriceLine, currency: str, narrator: Narrator) -> st
 
 def describe_reason(reason: str, narrator: Narrator) -> str:
     """Return "Reason: ...", or an empty string if there is none. Put it last, as people often omit the full stop."""
-    return narrator.gettext("Reason: {reason}", reason=reason) if reason else ""
+    if not reason:
+        return ""
+    return narrator.gettext("Reason: {reason}", reason=format_stored_reason(reason, narrator.language))
 
 
 def describe_quote(body: pb.JobQuoted, narrator: Narrator) -> str:

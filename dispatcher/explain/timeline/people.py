@@ -9,6 +9,7 @@ from dispatcher.explain.timeline.jobs import describe_payments, describe_reason,
 from dispatcher.languages import N_, quantities
 from dispatcher.languages.quantities import get_level_name
 from dispatcher.languages.reasons import format_record_reason
+from dispatcher.languages.stored_reasons import QUEUE_MESSAGES, format_stored_reason
 from dispatcher.market.ratings.standing import describe_standing_rule
 from dispatcher.market.shared.review_procedure import describe_review_kind
 from dispatcher.market.state.couriers import format_document_kind
@@ -193,7 +194,8 @@ def describe_queue_entry(body: pb.QueueJoined, narrator: Narrator) -> str:
 
 def describe_queue_exit(body: pb.QueueLeft, narrator: Narrator) -> str:
     sentence = narrator.gettext("{courier} left the {zone} queue.", courier=body.courier_id, zone=body.zone)
-    return join_sentences(sentence, describe_reason(body.reason, narrator))
+    reason = format_stored_reason(body.reason, narrator.language, QUEUE_MESSAGES)
+    return join_sentences(sentence, describe_reason(reason, narrator))
 
 
 def describe_nudge(body: pb.NudgeSent, narrator: Narrator) -> str:

@@ -131,6 +131,8 @@ async def _verify(folder: Path, settings: Settings, *, as_json: bool) -> None:
 async def restore(folder: Source, settings: Settings, until: Until = None, as_json: options.Json = False) -> None:
     """Restore a backup into the current directory, which should be empty. Then run `gig serve` to resume service.
 
+    The embedded database goes into --data-dir, the data directory in the backup's settings, or else the default one.
+
     Existing markets and files are never overwritten, and a failed or interrupted restore cleans up after itself.
     Backups from version 0.3.0, which contain only the event log, are also supported. Exits with code 1 if the data is
     corrupt.

@@ -125,3 +125,18 @@ def test_an_operator_is_named_by_id_because_people_choose_their_display_names() 
     harness = MarketHarness()
     harness.do(Command(pb.SetProfileRequest(person_id="olu", display_name="eve")))
     assert Narrator(harness.market).name_person("olu", "operator") == "operator olu"
+
+
+@pytest.mark.parametrize(
+    ("kind", "stored", "shown"),
+    [
+        ("job_expired", "no courier was found in time", "Motif\N{NO-BREAK SPACE}: aucun coursier"),
+        ("courier_offline", "an operator decided it", "opérateur"),  # as 0.6.0 wrote it
+        ("queue_left", "declined", "trop d’offres"),
+        ("courier_offline", "declined", ": declined"),
+        ("courier_offline", "my {own} words", ": my {own} words"),
+    ],
+)
+def test_the_markets_stored_reasons_are_translated_but_a_persons_are_not(kind: str, stored: str, shown: str) -> None:
+    event = pb.Event(**{kind: {"reason": stored}})
+    assert shown in build_timeline_entry(event, Narrator(MarketHarness().market, FRENCH)).sentence

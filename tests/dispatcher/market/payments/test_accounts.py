@@ -145,7 +145,7 @@ def test_an_account_is_settled_in_parts_and_earnings_stay(person_id: str, releas
     did = (
         "wrote off $1.00 of your balance" if release else "recorded a payment of $1.00 on your account (reference: T-1)"
     )
-    account = "fares. You owed" if person_id == "ann" else "your pay. You were owed"
+    account = "fares. You owed" if person_id == "ann" else "pay. You were owed"
     assert sentence == f"An operator {did}. This applies to {account} this amount. Reason: end of the month"
     with pytest.raises(InvalidField, match=", the amount that can be settled"):
         settle(harness, person_id, owed, release=release)
