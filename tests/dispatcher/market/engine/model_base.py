@@ -172,7 +172,8 @@ class Model(RuleBasedStateMachine):
     def plans_follow_the_schedule(self):
         """No stop begins before its window, or before the time ordered at the previous stop is over.
 
-        At a stop where the courier already is, that time runs from the arrival.
+        At a stop where the courier already is, that time runs from the arrival. An arrival later than planned does
+        not rewrite the stored plan: only the live ETAs show the delay.
         """
         for courier in queries.couriers(self.harness.market).values():
             free_us = 0
@@ -183,7 +184,7 @@ class Model(RuleBasedStateMachine):
                 assert begun_us >= max(free_us, timestamp_us(ordered.after)) - 1000
                 self.reached["waits for a window"] += begun_us == timestamp_us(ordered.after)
                 if ordered.HasField("arrive_time"):
-                    begun_us = max(timestamp_us(ordered.arrive_time), timestamp_us(ordered.after))
+                    begun_us = min(begun_us, max(timestamp_us(ordered.arrive_time), timestamp_us(ordered.after)))
                 free_us = begun_us + duration_us(ordered.service_time)
 
     def teardown(self):
