@@ -85,7 +85,7 @@ def draft_follow_up(state: MarketState, job: pb.Job, report: pb.StopReported, at
 
     Nothing is drafted if all goods were delivered, or if the market cannot serve the longer trip.
     """
-    missed_stops = _find_missed_stops(get_route(job))
+    missed_stops = find_missed_stops(get_route(job))
     has_failed = report.step == pb.PROGRESS_STEP_FAILED
     if not (missed_stops or has_failed):
         return False
@@ -138,7 +138,7 @@ def draft_follow_up(state: MarketState, job: pb.Job, report: pb.StopReported, at
     return True
 
 
-def _find_missed_stops(route: Sequence[pb.JobStop]) -> list[pb.JobStop]:
+def find_missed_stops(route: Sequence[pb.JobStop]) -> list[pb.JobStop]:
     """Return the failed stops whose goods are still on board. Stops that only load goods are excluded."""
     return [stop for stop in find_unretried_stops(route) if stop.unloaded.ByteSize() or not stop.loaded.ByteSize()]
 

@@ -112,6 +112,9 @@ def _record_adjustment(state: MarketState, event: Event) -> None:
 def lost_job_completed(state: MarketState, event: Event) -> None:
     body = event.lost_job_completed
     job_corrected(state, event)
+    if body.job.state == lifecycle.PICKED_UP:  # serving a failed stop changes the load on board
+        state.read_stops(body.job)
+        update_plan_columns(state, state.couriers[body.job.courier_id])
     if interrupted := state.incidents.find_interrupted(body.job.job_id, body.courier_id):
         interrupted.recorded.extend(body.reports)
         _end_wait(state, interrupted, event)

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from dispatcher.core.errors import WrongState
 from dispatcher.core.ids import PSEUDONYM
-from dispatcher.core.messages import copy_message
+from dispatcher.core.messages import clear_fields, copy_message
 from dispatcher.core.times import known_end_us, timestamp, timestamp_us
 from dispatcher.ledger import journal
-from dispatcher.market.changes.follow_ups import choose_follow_up
+from dispatcher.market.changes.follow_ups import choose_follow_up, find_missed_stops
 from dispatcher.market.changes.jobs import remove_call_off
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import differs_from_due, take_cash
@@ -67,20 +67,20 @@ def prepare_late_work(
 ) -> None:
     """Draft the next step, if any, that is required before a late delivery report can be accepted.
 
-    If the goods are being returned, replace the return with another delivery attempt. Otherwise, cancel the open job.
+    If the reports make a planned return unnecessary, replace it with a delivery attempt. If they complete the last
+    stop, cancel the open job.
     """
-    dropoff = get_dropoff(job)
-    deliveries = [report for report in late_work.waiting if report.stop == dropoff.stop_id and report.step == COMPLETED]
-    at_us = timestamp_us(deliveries[0].time) if deliveries else 0
+    deliveries = {report.stop: report for report in reversed(late_work.waiting) if report.step == COMPLETED}
+    missed_stops = find_missed_stops(get_route(job))
+    if job.follow_up.called_off_by and get_dropoff(job).stop_id in deliveries:
+        missed_stops = [get_dropoff(job)]  # as on any route, reaching the drop-off skips the stops before it
 
-    if (
-        at_us
-        and job.state == lifecycle.PICKED_UP
-        and is_returning(job)
-        and (job.follow_up.called_off_by or find_unretried_stops(get_route(job)) == [dropoff])
-    ):
+    is_all_delivered = missed_stops and all(stop.stop_id in deliveries for stop in missed_stops)
+    if is_all_delivered and job.state == lifecycle.PICKED_UP and is_returning(job):
+        stop = missed_stops[LAST]
         choice = pb.Progress(step=pb.PROGRESS_STEP_TRY_AGAIN)
-        choose_follow_up(state, job, dropoff, choice, by=lifecycle.OPERATOR, at_us=at_us, context=context)
+        at_us = timestamp_us(deliveries[stop.stop_id].time)
+        choose_follow_up(state, job, stop, choice, by=lifecycle.OPERATOR, at_us=at_us, context=context)
     else:
         _end_if_delivered(state, job, late_work, request, context)
 
@@ -145,6 +145,7 @@ def accept_reports(
     if has_ended:
         new_job = _undo_call_off(new_job, new_reports)
         _end_stops(state, new_job, late_work, new_reports)
+    _serve_failed_stops(new_job, new_reports)
 
     expenses = list_waiting_expenses(late_work)
     new_job.expenses.extend(expenses)
@@ -318,6 +319,15 @@ def _undo_call_off(job: pb.Job, new_reports: dict[int, pb.StopReport]) -> pb.Job
     if any(stop.stop_id not in delivered_ids for stop in (route[LAST], *find_unretried_stops(route))):
         return job
     return resumed_job
+
+
+def _serve_failed_stops(job: pb.Job, new_reports: dict[int, pb.StopReport]) -> None:
+    """Mark the failed stops that the reports complete as served, so that their goods are no longer on board."""
+    for stop_id, report in new_reports.items():
+        stop = get_stop(job, stop_id)
+        if report.step == COMPLETED and stop.state == pb.STOP_STATE_FAILED:
+            stop.state = pb.STOP_STATE_SERVED
+            clear_fields(stop, ("nobody_there", "reason"))
 
 
 def _end_stops(

@@ -12,8 +12,10 @@ from dispatcher import policy
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import timestamp
 from dispatcher.market import queries
-from dispatcher.market.job_model.stops import DROPOFF_ID, RETURN, open_stops
+from dispatcher.market.job_model.loads import compute_load_changes
+from dispatcher.market.job_model.stops import DROPOFF_ID, RETURN, find_unretried_stops, open_stops
 from gig.v1 import pb
+from tests.dispatcher.market.changes.helpers import cash_taken
 from tests.support.kit import HERE, MarketHarness, intervention, north, place_at, stop
 from tests.support.market.changes import accept, answer, dropoff, move_stop, quote
 from tests.support.market.operations import BY
@@ -191,3 +193,36 @@ def test_resuming_a_cancelled_delivery_with_a_waiver_costs_the_agreed_fare_and_n
 
     move_stop(bench, DROPOFF_ID, place_at(north(6000)), accept_late=True)
     assert bench.job().fare.total.minor_units == 1200
+
+
+@given(st.sets(st.sampled_from([1, 2, DROPOFF_ID]), min_size=1), st.data())
+def test_an_accepted_late_delivery_serves_its_stop_and_only_undelivered_goods_return(
+    failed: set[int], data: st.DataObject
+) -> None:
+    cash = {1: 100, 2: 200, DROPOFF_ID: 3500}
+    doors = [stop(north(1000 * number), collect_minor_units=cash[number], unloaded={"parcels": 1}) for number in (1, 2)]
+    bench = aboard(stops=doors, collect_minor_units=cash[DROPOFF_ID], load=pb.Load(parcels=3))
+    delivered_late = set()
+
+    for stop_id, place in zip(cash, (north(1000), north(2000), DOOR), strict=True):
+        bench.drive(place, 300)
+        bench.progress("FAILED" if stop_id in failed else "COMPLETED", stop=stop_id)
+
+        missed = [other for other in sorted(failed - delivered_late) if other <= stop_id]
+        late = [other for other in missed if data.draw(st.booleans())]
+        for other in late:
+            bench.progress("COMPLETED", stop=other, cash_minor_units=cash[other])
+        if late:
+            bench.do(intervention("accept_report", "job", **BY))
+        delivered_late.update(late)
+
+    undelivered = failed - delivered_late
+    assert {missed.stop_id for missed in find_unretried_stops(bench.job().stops)} == undelivered
+    assert cash_taken(bench) == sum(cash[stop_id] for stop_id in cash.keys() - undelivered)
+    if undelivered:
+        assert -sum(compute_load_changes(bench.job())[-1]) == len(undelivered)
+        bring_back(bench)
+    else:
+        assert bench.job().outcome == pb.JOB_OUTCOME_DELIVERED
+        bench.check_replays()
+        assert 1200 <= bench.balances()[1] <= 1200 + 600  # at most the 3 km back to the first door

@@ -71,6 +71,7 @@ class DoorRules(RushRules):
             self._courier_serves: 3,
             self._somebody_calls_off: 2,
             self._somebody_records_the_goods: 1,
+            self._desk_records_a_late_delivery: 3,
         }
 
         for name in NAMES:
@@ -121,6 +122,10 @@ class DoorRules(RushRules):
             self._step(job, "desk", "FAILED")
         else:
             self._step(job, "courier", "FAILED", goods_left=True)
+
+    def _desk_records_a_late_delivery(self, job: pb.Job, chance: Random) -> None:
+        if failed := [one.stop_id for one in job.stops if one.state == FAILED]:
+            self._step(job, "desk", "COMPLETED", stop=chance.choice(failed))
 
     def _somebody_chooses(self, job: pb.Job, chance: Random) -> None:
         """Try again or return. Only a new return can raise the fare, or the pay of a courier who chooses it."""

@@ -87,14 +87,25 @@ class StopRules(Model):
 
     @invariant()
     def stops_keep_their_id_purpose_cash_proof_and_contact(self) -> None:
-        """No request of the model names other cash, proof or contact for a stop. An ended stop keeps its record."""
+        """No request of the model names other cash, proof or contact for a stop.
+
+        An ended stop keeps its record, unless it failed and an operator accepts a report that it was delivered.
+        """
+        delivered_late = {
+            (event.lost_job_completed.job.job_id, report.stop)
+            for event in self.harness.log
+            for report in event.lost_job_completed.reports
+            if report.step == pb.PROGRESS_STEP_COMPLETED
+        }
         for job_id, job in queries.jobs(self.harness.market).items():
             stops = {stop.stop_id: stop for stop in job.stops}
             assert len(stops) == len(job.stops)
             for before in self._earlier.get(job_id, job).stops:
                 after = stops[before.stop_id]
                 assert (after.purpose, _terms(after)) == (before.purpose, _terms(before))
-                if before.state in (SERVED, FAILED):
+                if before.state == FAILED and (job_id, before.stop_id) in delivered_late:
+                    assert (after.state, after.place) == (SERVED, before.place)
+                elif before.state in (SERVED, FAILED):
                     assert _record(after) == _record(before)
             self._earlier[job_id] = copy_message(job)
 
