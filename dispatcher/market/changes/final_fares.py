@@ -18,7 +18,7 @@ from dispatcher.market.changes.jobs import (
     measure_distance_m,
     plan_after_change,
 )
-from dispatcher.market.job_model.stops import LAST, count_passed_stops, get_route, to_point
+from dispatcher.market.job_model.stops import FIRST, HANDOVER, LAST, count_passed_stops, get_route, open_stops, to_point
 from dispatcher.market.payments.odometer import find_nearest_position
 from dispatcher.market.shared.job_checks import get_job_or_past, get_picked_up_job
 from dispatcher.market.shared.late_work import find_courier_work, keep_late_fare
@@ -95,6 +95,10 @@ def _end_here(state: MarketState, job: pb.Job, position: PositionUpdate | None, 
 
     The trip is priced along the ordered route up to the car's closest approach to the next stop, then to the new end.
     """
+    if open_stops(job)[FIRST].purpose == HANDOVER:
+        text = "the rider is still with the previous driver: report the handover first"
+        raise WrongState("HANDOVER_OPEN", text, job_id=job.job_id)
+
     *behind, next_stop = get_route(job)[: count_passed_stops(job) + 1]
     left_us = max(timestamp_us(stop.end_time) for stop in behind)
     if position is None or position.time_us < left_us:

@@ -314,3 +314,14 @@ def test_a_market_with_fixed_prices_takes_no_meter() -> None:
         reprice(bench, meter_minor_units=1)
     with pytest.raises(InvalidField, match="meter_minor_units"):
         reprice(bench)
+
+
+def test_a_driver_cannot_end_a_ride_before_taking_it_over() -> None:
+    bench = taxi()
+    bench.drive(north(2000), 300)
+    bench.online("cy")
+    bench.do(intervention("hand_over_job", "job", assignment=to("cy", AGREED), **BY))
+    request = pb.RepriceRideRequest(courier_id="cy", job_id="job", ends_here=True)
+
+    with pytest.raises(WrongState, match="report the handover first"):
+        bench.do(Command(request, live=Phone(PositionUpdate(*HERE, bench.now))))
