@@ -14,6 +14,7 @@ from dispatcher.core.time_zones import to_local_day
 from dispatcher.core.times import timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.notice import build_short_notice, describe_prices, find_changed_sentences
+from dispatcher.languages.reasons import write_sentences
 from dispatcher.log import lookups
 from dispatcher.market import Market, queries
 from dispatcher.market.shared.tariff_checks import describe_hidden_zone_prices
@@ -205,6 +206,8 @@ class OversightService:
         request = call.request
         conflicts = await find_conflicts(runtime, request.reviewer_id, request.review_id)
         review = await submit_for_review(runtime, call, conflicts)
+        language = await load_language(call)
+        write_sentences(review, language)
 
         decision = await lookups.get_decision(
             await runtime.wait_for_projections(), runtime.market_id, review.decision_id, review.subject_id
@@ -212,7 +215,8 @@ class OversightService:
         if decision is None:
             return pb.ClaimReviewResponse(review=review)
 
-        explanation = explain(decision.event, decision.decision_id, review.subject_id, queries.policy(runtime.market))
+        current = queries.policy(runtime.market)
+        explanation = explain(decision.event, decision.decision_id, review.subject_id, current, language)
         return pb.ClaimReviewResponse(review=review, decision=explanation)
 
     async def decide_review(self, call: Call[pb.DecideReviewRequest]) -> pb.DecideReviewResponse:

@@ -53,3 +53,17 @@ async def test_a_planned_delivery_is_explained_in_german_and_is_once_on_its_time
         in_french = (*caller("operator", "olu"), ("accept-language", "fr"))
         timeline = await market.operations.GetTimeline(request, metadata=in_french)
         assert timeline.entries[-1].sentence.startswith("Le client ann a ")
+
+
+async def test_a_client_lists_an_expired_job_with_the_reason_in_their_language(pool, postgres, tmp_path) -> None:
+    async with hand_market(pool, postgres, tmp_path, policy.load("plain")) as market:
+        await market.jobs.PlaceJob(pb.PlaceJobRequest(request_id="order", client_id="ann", spec=spec()))
+        await market.pass_(3600)
+
+        reasons = []
+        for language in ("en", "fr"):
+            metadata = (*caller("client", "ann"), ("accept-language", language))
+            listed = await market.jobs.ListJobs(pb.ListJobsRequest(client_id="ann"), metadata=metadata)
+            reasons.append(listed.jobs[0].end_reason)
+        assert reasons[0] == "no courier was found in time"
+        assert reasons[1].startswith("aucun")

@@ -61,6 +61,22 @@ async def test_a_contest_releases_pay_that_a_review_has_refused(pool, postgres, 
         assert check_ledger(await market.log())[1] == []
 
 
+async def test_a_reviewer_reads_the_evidence_in_their_language(pool, postgres, tmp_path_factory) -> None:
+    async with hand_market(pool, postgres, tmp_path_factory.mktemp("keys"), policy.load("plain")) as market:
+        bo = CourierClient(market.couriers, "bo")
+        await bo.online(HERE)
+        job = (await market.jobs.PlaceJob(place_request("ann", HERE))).job
+        await market.round()
+        await bo.accept((await bo.offer()).offer_id)
+        await bo.report(job.job_id, "PICKED_UP")
+        await bo.report(job.job_id, "FAILED")
+
+        claim = pb.ClaimReviewRequest(request_id="claim", reviewer_id="ria")
+        in_french = (*WALLET.reviewer("ria"), ("accept-language", "fr"))
+        claimed = await market.oversight.ClaimReview(claim, metadata=in_french)
+        assert "paiement" in claimed.decision.sentence
+
+
 async def test_a_restarted_server_holds_money_too(pool, postgres, tmp_path_factory) -> None:
     chosen = policy.load("plain")
     async with hand_market(pool, postgres, tmp_path_factory.mktemp("keys"), chosen) as market:
