@@ -310,7 +310,7 @@ def draft_step(
 def _fails_at_door(job: pb.Job, report: Report, context: Context) -> bool:
     """Return whether a FAILED report is a failed attempt at the last stop, as opposed to abandoning the job."""
     progress = report.progress
-    if progress.nobody_there or progress.goods_left or open_stops(job) != [report.stop]:
+    if progress.nobody_there or progress.goods_left or len(open_stops(job)) > 1:
         return progress.nobody_there
 
     return bool(progress.stop) or report.stop.HasField("arrive_time") or is_seen_at(job, report.stop, context)

@@ -47,10 +47,13 @@ def cancel_job(state: MarketState, request: pb.InterveneRequest, context: Contex
     return job.job_id
 
 
-def end_now(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
+def end_now(
+    state: MarketState, request: pb.InterveneRequest, context: Context, shortened_job: pb.Job | None = None
+) -> str:
     """End a job immediately. Before pickup, the policy's cancellation table applies; after pickup, the job fails.
 
-    A courier who has picked up the job is paid in full. See ``draft_failure`` for what the client pays.
+    A courier who has picked up the job is paid in full. See ``draft_failure`` for what the client pays. The prices of
+    ``shortened_job``, if given, replace those of a job that has been picked up.
     """
     job = state.job(context.item_id)
     after_pickup = job.state == lifecycle.PICKED_UP
@@ -79,8 +82,10 @@ def end_now(state: MarketState, request: pb.InterveneRequest, context: Context) 
         why=OPERATOR_DECIDED,
         by=pb.ACTOR_OPERATOR,
         policy_version=state.get_job_policy(job).version,
+        fare=shortened_job.fare if shortened_job else None,
+        pay=shortened_job.pay if shortened_job else None,
     )
-    failed = draft_failure(state, job, failed, context)
+    failed = draft_failure(state, shortened_job or job, failed, context)
     end_closing_shift(state, job.courier_id, failed.postings, context.now_us, context)
     return job.job_id
 

@@ -2,28 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from dispatcher.core.errors import WrongState
 from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import clear_fields, copy_message
 from dispatcher.core.times import known_end_us, timestamp, timestamp_us
 from dispatcher.ledger import journal
-from dispatcher.market.changes.follow_ups import choose_follow_up, find_missed_stops
-from dispatcher.market.changes.jobs import remove_call_off
+from dispatcher.market.changes.follow_ups import choose_follow_up, find_missed_stops, price_without_follow_ups
+from dispatcher.market.changes.jobs import resume
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import differs_from_due, take_cash
+from dispatcher.market.job_model.schedule import get_priced_legs, set_legs
 from dispatcher.market.job_model.stops import (
     LAST,
     NEVER,
     RETURN,
     close_stops,
     find_latest_attempt,
-    find_unretried_stops,
     get_dropoff,
     get_route,
     get_stop,
     is_returning,
+    was_reached,
+    with_route,
 )
 from dispatcher.market.jobs.progress import get_previous_step_us
 from dispatcher.market.jobs.reports import ARRIVED, COMPLETED, FAILED
@@ -67,22 +69,35 @@ def prepare_late_work(
 ) -> None:
     """Draft the next step, if any, that is required before a late delivery report can be accepted.
 
-    If the reports make a planned return unnecessary, replace it with a delivery attempt. If they complete the last
-    stop, cancel the open job.
+    If the reports deliver the job, cancel it so that it is not delivered twice. If they deliver the drop-off while its
+    goods are being returned, first replace the return with a second attempt, at which any cash fare is due.
     """
     deliveries = {report.stop: report for report in reversed(late_work.waiting) if report.step == COMPLETED}
-    missed_stops = find_missed_stops(get_route(job))
-    if job.follow_up.called_off_by and get_dropoff(job).stop_id in deliveries:
-        missed_stops = [get_dropoff(job)]  # as on any route, reaching the drop-off skips the stops before it
+    dropoff = get_dropoff(job)
+    is_return_empty = _is_return_empty(job, deliveries)
 
-    is_all_delivered = missed_stops and all(stop.stop_id in deliveries for stop in missed_stops)
-    if is_all_delivered and job.state == lifecycle.PICKED_UP and is_returning(job):
-        stop = missed_stops[LAST]
+    # After a call-off, reaching the drop-off skips the stops before it, as it does on any route.
+    is_resumed = dropoff.stop_id in deliveries and (is_return_empty or job.follow_up.called_off_by)
+    if is_resumed and job.state == lifecycle.PICKED_UP and is_returning(job):
         choice = pb.Progress(step=pb.PROGRESS_STEP_TRY_AGAIN)
-        at_us = timestamp_us(deliveries[stop.stop_id].time)
-        choose_follow_up(state, job, stop, choice, by=lifecycle.OPERATOR, at_us=at_us, context=context)
-    else:
-        _end_if_delivered(state, job, late_work, request, context)
+        at_us = timestamp_us(deliveries[dropoff.stop_id].time)
+        choose_follow_up(state, job, dropoff, choice, by=lifecycle.OPERATOR, at_us=at_us, context=context)
+        return
+
+    _check_acceptable(job, late_work)
+    if job.state in lifecycle.TERMINAL:
+        return
+
+    if is_return_empty:
+        end_now(state, request, context, price_without_follow_ups(state, job, context.now_us, context))
+    elif job.stops[LAST].stop_id in deliveries:
+        end_now(state, request, context)
+
+
+def _is_return_empty(job: pb.Job, delivered_ids: Iterable[int]) -> bool:
+    """Return whether the job ends with a return whose goods were all delivered at the given stops."""
+    missed_ids = {stop.stop_id for stop in find_missed_stops(get_route(job))}
+    return is_returning(job) and bool(missed_ids) and missed_ids.issubset(delivered_ids)
 
 
 def find_first_reporter(state: MarketState, job_id: str) -> str:
@@ -98,30 +113,24 @@ def _get_waiting_reports(
     if late_work is None or not late_work.waiting:
         raise WrongState("NO_REPORT", f"no report for job {job.job_id!r} is awaiting a decision", job_id=job.job_id)
 
-    # Attribute a delivery to the latest attempt at its stop, or its cash would be counted once per attempt.
-    for report in late_work.waiting:
-        if report.step == COMPLETED:
-            report.stop = find_latest_attempt(job, get_stop(job, report.stop)).stop_id
+    attribute_to_latest_attempts(job, late_work)
     return job, late_work
 
 
-def _end_if_delivered(
-    state: MarketState, job: pb.Job, late_work: pb.InterruptedJob, request: pb.InterveneRequest, context: Context
-) -> None:
-    """Cancel an open job if a pending report shows that it was delivered, so that it is not delivered twice.
+def attribute_to_latest_attempts(job: pb.Job, late_work: pb.InterruptedJob) -> None:
+    """Move each pending delivery to the latest attempt at its stop, or its cash would be counted once per attempt."""
+    for report in late_work.waiting:
+        if report.step == COMPLETED:
+            report.stop = find_latest_attempt(job, get_stop(job, report.stop)).stop_id
 
-    Raises:
-        WrongState: The client or the courier has been erased, or the delivery has been reversed.
-    """
+
+def _check_acceptable(job: pb.Job, late_work: pb.InterruptedJob) -> None:
+    """Raise WrongState if the client or the courier has been erased, or the delivery has been reversed."""
     if PSEUDONYM.fullmatch(job.client_id) or PSEUDONYM.fullmatch(late_work.courier_id):
         raise WrongState("PERSON_ERASED", "the client or the courier of this job has been erased", job_id=job.job_id)
     if job.outcome == pb.JOB_OUTCOME_TAKEN_BACK:
         text = f"job {job.job_id!r} has been reversed: reject the report, and correct the cash or adjust the pay"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
-
-    reported_steps = [(report.stop, report.step) for report in late_work.waiting]
-    if job.state not in lifecycle.TERMINAL and (job.stops[LAST].stop_id, COMPLETED) in reported_steps:
-        end_now(state, request, context)
 
 
 def accept_reports(
@@ -142,10 +151,13 @@ def accept_reports(
         for stop_id, report in reports.items()
         if stop_id not in old_reports or old_reports[stop_id].step != COMPLETED
     }
-    if has_ended:
-        new_job = _undo_call_off(new_job, new_reports)
+    delivered_ids = {stop_id for stop_id, report in new_reports.items() if report.step == COMPLETED}
+    is_return_empty = _is_return_empty(job, delivered_ids)
+    if has_ended and is_return_empty:
+        new_job = _remove_return(new_job)
+    if has_ended and (is_return_empty or job.stops[LAST].state != pb.STOP_STATE_SERVED):
         _end_stops(state, new_job, late_work, new_reports)
-    _serve_failed_stops(new_job, new_reports)
+    _serve_failed_stops(new_job, delivered_ids)
 
     expenses = list_waiting_expenses(late_work)
     new_job.expenses.extend(expenses)
@@ -244,9 +256,18 @@ def _take_late_cash(
         booked_cash = old_reports[stop_id].cash.minor_units if stop_id in old_reports else 0
         if history:  # the stop may also include cash collected by another courier
             booked_cash = min(booked_cash, sum_courier_cash(history, report.courier_id))
+        if booked_cash and (old_reports[stop_id].step, report.step) == (FAILED, COMPLETED):
+            _include_earlier_cash(report.cash, booked_cash)
         if booked_cash or report.cash.minor_units or report.cash.due_minor_units:
             postings.MergeFrom(take_cash(job, report, booked_cash))
     return postings
+
+
+def _include_earlier_cash(cash: pb.CashTaken, earlier_amount: int) -> None:
+    """Restate a delivery's cash as the stop's total, because its amount due excludes what was paid at the failure."""
+    if not differs_from_due(cash):
+        cash.minor_units += earlier_amount
+    cash.due_minor_units += earlier_amount
 
 
 def _find_cash_differences(
@@ -311,21 +332,19 @@ def _build_remaining_postings(
     )
 
 
-def _undo_call_off(job: pb.Job, new_reports: dict[int, pb.StopReport]) -> pb.Job:
-    """Return the job with its return removed and fare restored, if the reports show that everything was delivered."""
-    resumed_job = remove_call_off(job)
-    route = get_route(resumed_job)
-    delivered_ids = {stop_id for stop_id, report in new_reports.items() if report.step == COMPLETED}
-    if any(stop.stop_id not in delivered_ids for stop in (route[LAST], *find_unretried_stops(route))):
-        return job
-    return resumed_job
+def _remove_return(job: pb.Job) -> pb.Job:
+    """Return a copy of an ended job without its return or any call-off. An unfinished return leaves the trip."""
+    new_job = with_route(resume(job), get_route(job)[:LAST])
+    return_stop = job.stops[LAST]
+    if not (was_reached(return_stop) or job.follow_up.called_off_by):
+        set_legs(new_job, get_priced_legs(new_job), job.trip_duration.seconds - return_stop.duration.seconds)
+    return new_job
 
 
-def _serve_failed_stops(job: pb.Job, new_reports: dict[int, pb.StopReport]) -> None:
-    """Mark the failed stops that the reports complete as served, so that their goods are no longer on board."""
-    for stop_id, report in new_reports.items():
-        stop = get_stop(job, stop_id)
-        if report.step == COMPLETED and stop.state == pb.STOP_STATE_FAILED:
+def _serve_failed_stops(job: pb.Job, delivered_ids: set[int]) -> None:
+    """Mark the failed stops that were delivered after all as served, so that their goods are no longer on board."""
+    for stop in job.stops:
+        if stop.stop_id in delivered_ids and stop.state == pb.STOP_STATE_FAILED:
             stop.state = pb.STOP_STATE_SERVED
             clear_fields(stop, ("nobody_there", "reason"))
 
@@ -334,9 +353,6 @@ def _end_stops(
     state: MarketState, job: pb.Job, late_work: pb.InterruptedJob, new_reports: dict[int, pb.StopReport]
 ) -> None:
     """Apply stop reports to a job that ended early. Serving the last stop completes the job."""
-    if job.stops[LAST].state == pb.STOP_STATE_SERVED:
-        return
-
     for stop in get_route(job):
         report = new_reports.get(stop.stop_id)
         if report is not None and stop.state != pb.STOP_STATE_SERVED:
@@ -352,7 +368,8 @@ def _end_stops(
     if job.stops[LAST].state != pb.STOP_STATE_SERVED:
         return
 
-    if job.courier_id != late_work.courier_id or not job.HasField("assign_time"):
+    is_holder = job.courier_id == late_work.courier_id and job.HasField("assign_time")
+    if not is_holder and job.stops[LAST].stop_id in new_reports:
         forget_courier(job)
         job.courier_id = late_work.courier_id
         job.offer_id = ""
@@ -364,6 +381,6 @@ def _end_stops(
     job.state = lifecycle.FAILED if is_returning(job) else lifecycle.COMPLETED
     job.ended_by = lifecycle.OPERATOR
     job.end_report_time.CopyFrom(job.end_time)
-    job.end_time.CopyFrom(job.stops[LAST].end_time)
+    job.end_time.CopyFrom(timestamp(max(timestamp_us(stop.end_time) for stop in job.stops)))
     for name in ("end_reason", "fault", "fault_reason", "why"):
         job.ClearField(name)

@@ -34,7 +34,12 @@ from dispatcher.market.jobs.reports import (
     prepend_skipped_reports,
 )
 from dispatcher.market.jobs.resumption import can_return, return_job
-from dispatcher.market.operations.late_reports import accept_reports, find_first_reporter, prepare_late_work
+from dispatcher.market.operations.late_reports import (
+    accept_reports,
+    attribute_to_latest_attempts,
+    find_first_reporter,
+    prepare_late_work,
+)
 from dispatcher.market.shared.interventions import check_reason, get_job_fields, record_intervention
 from dispatcher.market.shared.job_checks import check_at_most, get_job_or_past
 from dispatcher.market.shared.late_work import find_courier_work, find_meter, view_as_reported
@@ -185,6 +190,7 @@ def _add_late_step(
         meter = completion.meter_minor_units
         late_work.waiting.add(courier_id=courier_id, stop=report.stop, time=report.time, meter_minor_units=meter)
 
+    attribute_to_latest_attempts(job, late_work)
     if adds_information(late_work.waiting, report, progress):
         _check_not_reported(job, late_work, report.stop)
         at_us = _validate_step_time(state, completion, timestamp_us(late_work.assign_time), now_us)

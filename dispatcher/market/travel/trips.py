@@ -133,16 +133,20 @@ def measure_progress(state: MarketState, job: pb.Job, here: Point, now_us: int, 
     """
     visits = build_visits(job, state.job_rules.default_service_us)
     last_index = (passed or count_passed_stops(job)) - 1
-    stop = get_route(job)[last_index]
     rank = visits[last_index + 1].rank
-    planned_leg = get_priced_legs(job)[last_index + 1]
+    legs = get_priced_legs(job)
+    planned_leg = legs[last_index + 1]
 
-    # The courier may never have visited a skipped stop.
-    is_skipped = stop.state == pb.STOP_STATE_FAILED and not stop.HasField("arrive_time")
+    # The courier may never have visited a skipped stop, but has come at least from the last stop that they did visit.
+    route = get_route(job)
+    visited_index = last_index
+    while route[visited_index].state == pb.STOP_STATE_FAILED and not route[visited_index].HasField("arrive_time"):
+        visited_index -= 1
+
     profile = get_priced_profile(state.roads, job)
-    min_leg = Leg(0, 0)
-    if not is_skipped:
-        min_leg = _round_leg(measure_leg(state, visits[last_index].point, here, profile, now_us, job), rank)
+    min_leg = _round_leg(measure_leg(state, visits[visited_index].point, here, profile, now_us, job), rank)
+    for leg in legs[visited_index + 1 : last_index + 1]:
+        min_leg = Leg(max(min_leg.metres - leg.metres, 0), max(min_leg.seconds - leg.seconds, 0))
 
     remainder = _round_leg(measure_leg(state, here, visits[rank].point, profile, now_us, job), rank)
     metres = planned_leg.metres - remainder.metres

@@ -203,6 +203,7 @@ def test_an_accepted_late_delivery_serves_its_stop_and_only_undelivered_goods_re
     doors = [stop(north(1000 * number), collect_minor_units=cash[number], unloaded={"parcels": 1}) for number in (1, 2)]
     bench = aboard(stops=doors, collect_minor_units=cash[DROPOFF_ID], load=pb.Load(parcels=3))
     delivered_late = set()
+    is_pending = False
 
     for stop_id, place in zip(cash, (north(1000), north(2000), DOOR), strict=True):
         bench.drive(place, 300)
@@ -212,9 +213,12 @@ def test_an_accepted_late_delivery_serves_its_stop_and_only_undelivered_goods_re
         late = [other for other in missed if data.draw(st.booleans())]
         for other in late:
             bench.progress("COMPLETED", stop=other, cash_minor_units=cash[other])
-        if late:
-            bench.do(intervention("accept_report", "job", **BY))
         delivered_late.update(late)
+
+        is_pending |= bool(late)
+        if is_pending and (stop_id == DROPOFF_ID or data.draw(st.booleans())):
+            bench.do(intervention("accept_report", "job", live=bench.phone(), **BY))
+            is_pending = False
 
     undelivered = failed - delivered_late
     assert {missed.stop_id for missed in find_unretried_stops(bench.job().stops)} == undelivered
@@ -225,4 +229,57 @@ def test_an_accepted_late_delivery_serves_its_stop_and_only_undelivered_goods_re
     else:
         assert bench.job().outcome == pb.JOB_OUTCOME_DELIVERED
         bench.check_replays()
-        assert 1200 <= bench.balances()[1] <= 1200 + 600  # at most the 3 km back to the first door
+        assert (bench.balances(), bench.job().trip_distance_metres) == ((900, 1200), 4000)
+
+
+@pytest.mark.parametrize(("returned_km", "balances"), [(0, (900, 1200)), (2, (1200, 1600)), (4, (1500, 2000))])
+def test_a_return_without_goods_is_billed_as_far_as_it_was_driven(returned_km: int, balances: tuple[int, int]) -> None:
+    bench = aboard(stops=[stop(north(1000), collect_minor_units=100)])
+    bench.progress("FAILED", stop=1)
+    bench.progress("COMPLETED", stop=1, cash_minor_units=100)
+    bench.drive(DOOR, 600)
+    bench.progress("COMPLETED")
+    bench.drive(north(4000 - 1000 * returned_km), 600)
+    if returned_km == 4:
+        bench.progress("COMPLETED")
+
+    bench.do(intervention("accept_report", "job", live=bench.phone(), **BY))
+    assert (bench.job().outcome, bench.balances()) == (pb.JOB_OUTCOME_DELIVERED, balances)
+    bench.check_replays()
+
+
+@pytest.mark.parametrize("stop_id", [1, DROPOFF_ID])
+@pytest.mark.parametrize("paid_at_failure", [0, 40, 100])
+@pytest.mark.parametrize("is_reported", [False, True])
+def test_a_failed_stop_that_the_desk_completes_has_its_cash_once(
+    stop_id: int, paid_at_failure: int, is_reported: bool
+) -> None:
+    bench = aboard(stops=[stop(north(1000), collect_minor_units=100)], collect_minor_units=100)
+    for other_id, place in ((1, north(1000)), (DROPOFF_ID, DOOR)):
+        bench.drive(place, 300)
+        if other_id == stop_id:
+            bench.progress("FAILED", stop=other_id, cash_minor_units=paid_at_failure, cash_reason="paid in advance")
+        else:
+            bench.progress("COMPLETED", stop=other_id)
+    if is_reported:
+        bench.progress("COMPLETED", stop=stop_id, cash_minor_units=100 - paid_at_failure)
+
+    completion = {"step": "PROGRESS_STEP_COMPLETED", "stop": stop_id}
+    bench.do(intervention("record_step", "job", completion=completion, live=bench.phone(), **BY))
+    assert bench.job().outcome == pb.JOB_OUTCOME_DELIVERED
+    assert (cash_taken(bench), bench.balances()) == (200, (900, 1200))
+
+
+@pytest.mark.parametrize("metres", [500, 2000, 4000])
+def test_a_cancelled_delivery_that_resumes_further_on_keeps_its_prices(metres: int) -> None:
+    bench = aboard()
+    bench.drive(north(500), 100)
+    cancel(bench)
+    bench.drive(north(metres), 600)
+    bench.do(
+        intervention("record_step", "job", completion={"step": "PROGRESS_STEP_TRY_AGAIN"}, live=bench.phone(), **BY)
+    )
+
+    bench.drive(DOOR, 600)
+    bench.progress("COMPLETED")
+    assert bench.balances() == (900, 1200)
