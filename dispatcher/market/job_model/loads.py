@@ -118,7 +118,8 @@ def extract_courier_part(job: pb.Job) -> pb.Job:
     part.stops.extend(stops)
 
     first = part.stops[FIRST]
-    first.loaded.CopyFrom(_to_load(compute_load_changes(job)[index]))
+    aboard = tuple(map(abs, compute_load_changes(job)[index]))  # negative if the job ended at the handover
+    first.loaded.CopyFrom(_to_load(aboard))
     trip_s = sum(leg.seconds for leg in legs) + sum(stop.service_time.seconds for stop in stops)
     set_legs(part, legs, trip_s)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterator
 
 from dispatcher.core.errors import WrongState
 from dispatcher.core.ids import PSEUDONYM
@@ -15,6 +15,7 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import differs_from_due, take_cash
 from dispatcher.market.job_model.schedule import get_priced_legs, set_legs
 from dispatcher.market.job_model.stops import (
+    HANDOVER,
     LAST,
     NEVER,
     RETURN,
@@ -69,35 +70,57 @@ def prepare_late_work(
 ) -> None:
     """Draft the next step, if any, that is required before a late delivery report can be accepted.
 
-    If the reports deliver the job, cancel it so that it is not delivered twice. If they deliver the drop-off while its
-    goods are being returned, first replace the return with a second attempt, at which any cash fare is due.
+    If the reports deliver the job, cancel it so that it is not delivered twice. If they make a return unnecessary, the
+    cancellation prices the job without it, unless it must first be replaced with a second attempt.
     """
     deliveries = {report.stop: report for report in reversed(late_work.waiting) if report.step == COMPLETED}
-    dropoff = get_dropoff(job)
-    is_return_empty = _is_return_empty(job, deliveries)
-
-    # After a call-off, reaching the drop-off skips the stops before it, as it does on any route.
-    is_resumed = dropoff.stop_id in deliveries and (is_return_empty or job.follow_up.called_off_by)
-    if is_resumed and job.state == lifecycle.PICKED_UP and is_returning(job):
+    if stop := _find_stop_to_retry(job, deliveries):
         choice = pb.Progress(step=pb.PROGRESS_STEP_TRY_AGAIN)
-        at_us = timestamp_us(deliveries[dropoff.stop_id].time)
-        choose_follow_up(state, job, dropoff, choice, by=lifecycle.OPERATOR, at_us=at_us, context=context)
+        at_us = timestamp_us(deliveries[stop.stop_id].time)
+        choose_follow_up(state, job, stop, choice, by=lifecycle.OPERATOR, at_us=at_us, context=context)
         return
 
     _check_acceptable(job, late_work)
     if job.state in lifecycle.TERMINAL:
         return
 
-    if is_return_empty:
+    if _can_remove_return(job, deliveries):
         end_now(state, request, context, price_without_follow_ups(state, job, context.now_us, context))
     elif job.stops[LAST].stop_id in deliveries:
         end_now(state, request, context)
 
 
-def _is_return_empty(job: pb.Job, delivered_ids: Iterable[int]) -> bool:
+def _find_stop_to_retry(job: pb.Job, delivered_ids: Collection[int]) -> pb.JobStop | None:
+    """Return the delivered stop that must replace a planned return, or None.
+
+    The drop-off is always retried, because a cash fare is due there only if it is the last stop.
+    """
+    if job.state != lifecycle.PICKED_UP or not is_returning(job):
+        return None
+
+    dropoff = get_dropoff(job)
+    is_empty = _is_return_empty(job, delivered_ids)
+    # After a call-off, reaching the drop-off skips the stops before it, as it does on any route.
+    if dropoff.stop_id in delivered_ids and (is_empty or job.follow_up.called_off_by):
+        return dropoff
+    if is_empty and not _can_remove_return(job, delivered_ids):
+        return find_missed_stops(get_route(job))[LAST]
+    return None
+
+
+def _is_return_empty(job: pb.Job, delivered_ids: Collection[int]) -> bool:
     """Return whether the job ends with a return whose goods were all delivered at the given stops."""
     missed_ids = {stop.stop_id for stop in find_missed_stops(get_route(job))}
     return is_returning(job) and bool(missed_ids) and missed_ids.issubset(delivered_ids)
+
+
+def _can_remove_return(job: pb.Job, delivered_ids: Collection[int]) -> bool:
+    """Return whether a job can end at the stop before its empty return, which must not be a handover.
+
+    A finished return remains, with any hold on its pay, unless the job was called off.
+    """
+    is_finished = job.outcome == pb.JOB_OUTCOME_RETURNED and not job.follow_up.called_off_by
+    return _is_return_empty(job, delivered_ids) and not is_finished and get_route(job)[LAST - 1].purpose != HANDOVER
 
 
 def find_first_reporter(state: MarketState, job_id: str) -> str:
@@ -152,10 +175,10 @@ def accept_reports(
         if stop_id not in old_reports or old_reports[stop_id].step != COMPLETED
     }
     delivered_ids = {stop_id for stop_id, report in new_reports.items() if report.step == COMPLETED}
-    is_return_empty = _is_return_empty(job, delivered_ids)
-    if has_ended and is_return_empty:
+    if has_ended and _can_remove_return(job, delivered_ids):
         new_job = _remove_return(new_job)
-    if has_ended and (is_return_empty or job.stops[LAST].state != pb.STOP_STATE_SERVED):
+        _end_stops(state, new_job, late_work, new_reports)
+    elif has_ended and job.stops[LAST].state != pb.STOP_STATE_SERVED:
         _end_stops(state, new_job, late_work, new_reports)
     _serve_failed_stops(new_job, delivered_ids)
 
@@ -257,17 +280,11 @@ def _take_late_cash(
         if history:  # the stop may also include cash collected by another courier
             booked_cash = min(booked_cash, sum_courier_cash(history, report.courier_id))
         if booked_cash and (old_reports[stop_id].step, report.step) == (FAILED, COMPLETED):
-            _include_earlier_cash(report.cash, booked_cash)
-        if booked_cash or report.cash.minor_units or report.cash.due_minor_units:
+            postings.MergeFrom(take_cash(job, report))  # as at a second attempt, it adds to the cash paid earlier
+            get_stop(job, stop_id).cash_taken.due_minor_units += booked_cash
+        elif booked_cash or report.cash.minor_units or report.cash.due_minor_units:
             postings.MergeFrom(take_cash(job, report, booked_cash))
     return postings
-
-
-def _include_earlier_cash(cash: pb.CashTaken, earlier_amount: int) -> None:
-    """Restate a delivery's cash as the stop's total, because its amount due excludes what was paid at the failure."""
-    if not differs_from_due(cash):
-        cash.minor_units += earlier_amount
-    cash.due_minor_units += earlier_amount
 
 
 def _find_cash_differences(

@@ -534,6 +534,7 @@ def _take(
     lines: Sequence[pb.PriceLine], amount: int, kind: pb.PriceLineKind.ValueType | None = None
 ) -> list[pb.PriceLine]:
     """Remove up to ``amount`` from the lines, last line first, optionally filtered by kind. Return what was removed."""
+    amount = min(amount, _sum_lines(lines))  # a negative line reduces what can be held
     parts: list[pb.PriceLine] = []
     for line in reversed(lines):
         part = min(amount, line.minor_units)

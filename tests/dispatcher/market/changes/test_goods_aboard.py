@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from dispatcher import policy
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import timestamp
+from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import queries
 from dispatcher.market.job_model.loads import compute_load_changes
 from dispatcher.market.job_model.stops import DROPOFF_ID, RETURN, find_unretried_stops, open_stops
@@ -18,7 +19,7 @@ from gig.v1 import pb
 from tests.dispatcher.market.changes.helpers import cash_taken
 from tests.support.kit import HERE, MarketHarness, intervention, north, place_at, stop
 from tests.support.market.changes import accept, answer, dropoff, move_stop, quote
-from tests.support.market.operations import BY
+from tests.support.market.operations import AGREED, BY, to
 from tests.support.phones import PhoneBench
 
 DELIVERY = pb.JOB_KIND_DELIVERY
@@ -240,12 +241,60 @@ def test_a_return_without_goods_is_billed_as_far_as_it_was_driven(returned_km: i
     bench.drive(DOOR, 600)
     bench.progress("COMPLETED")
     bench.drive(north(4000 - 1000 * returned_km), 600)
-    if returned_km == 4:
-        bench.progress("COMPLETED")
 
     bench.do(intervention("accept_report", "job", live=bench.phone(), **BY))
     assert (bench.job().outcome, bench.balances()) == (pb.JOB_OUTCOME_DELIVERED, balances)
     bench.check_replays()
+
+
+def test_accepting_a_late_delivery_does_not_release_the_pay_for_a_return_that_was_not_driven() -> None:
+    bench = aboard(stops=[stop(north(1000), collect_minor_units=100)])
+    bench.drive(north(1000), 300)
+    bench.progress("FAILED", stop=1)
+    bench.progress("COMPLETED", stop=1, cash_minor_units=100)
+    bench.drive(DOOR, 600)
+    bench.progress("COMPLETED")
+    bench.progress("COMPLETED")
+
+    bench.do(intervention("accept_report", "job", live=bench.phone(), **BY))
+    assert (bench.balances(), bench.held()) == ((900, 1200), 600)
+
+
+@pytest.mark.parametrize("metres", [1000, 4000])
+@pytest.mark.parametrize("is_delivered", [False, True])
+def test_a_return_can_end_where_it_was_handed_over(metres: int, is_delivered: bool) -> None:
+    bench = aboard(stops=[stop(north(1000), unloaded={"parcels": 1})], load=pb.Load(parcels=2))
+    bench.progress("FAILED", stop=1)
+    bench.drive(north(metres), 600)
+    bench.progress("COMPLETED")
+    MarketHarness.online(bench, "cy", bench.at)
+    handover = {"assignment": to("cy", AGREED), "handover_place": place_at(bench.at)}
+    bench.do(intervention("hand_over_job", "job", live=bench.phone(), **handover, **BY))
+    bench.progress("COMPLETED", courier_id="cy", stop=open_stops(bench.job())[0].stop_id)
+
+    if is_delivered:
+        bench.do(intervention("record_step", "job", completion={"step": "PROGRESS_STEP_COMPLETED", "stop": 1}, **BY))
+    else:
+        bench.progress("FAILED", courier_id="cy", goods_left=True, reason="left with a neighbour")
+
+    totals, wrong_amounts = check_ledger(bench.log)
+    assert bench.job().outcome == (pb.JOB_OUTCOME_DELIVERED if is_delivered else pb.JOB_OUTCOME_FAILED)
+    assert not wrong_amounts
+    assert totals.workers["cy"] >= 0
+    bench.check_replays()
+
+
+@pytest.mark.parametrize("later_cash", [0, 30, 60, 100])
+def test_cash_at_a_late_delivery_adds_once_to_the_cash_paid_at_the_failure(later_cash: int) -> None:
+    bench = aboard(stops=[stop(north(1000), collect_minor_units=100)])
+    bench.progress("FAILED", stop=1, cash_minor_units=40, cash_reason="paid in advance")
+    bench.progress("COMPLETED", stop=1, cash_minor_units=later_cash)
+    bench.do(intervention("accept_report", "job", **BY))
+
+    with pytest.raises(WrongState):
+        bench.progress("COMPLETED", stop=1, cash_minor_units=later_cash)
+    assert cash_taken(bench) == 40 + later_cash
+    assert bool(bench.market.state.incidents.cash_differences) == (later_cash != 60)
 
 
 @pytest.mark.parametrize("stop_id", [1, DROPOFF_ID])
