@@ -294,7 +294,7 @@ def test_cash_at_a_late_delivery_adds_once_to_the_cash_paid_at_the_failure(later
     with pytest.raises(WrongState):
         bench.progress("COMPLETED", stop=1, cash_minor_units=later_cash)
     assert cash_taken(bench) == 40 + later_cash
-    assert bool(bench.market.state.incidents.cash_differences) == (later_cash != 60)
+    assert bool(queries.cash_differences(bench.market)) == (later_cash != 60)
 
 
 @pytest.mark.parametrize("stop_id", [1, DROPOFF_ID])
