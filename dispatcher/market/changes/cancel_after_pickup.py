@@ -17,6 +17,7 @@ from dispatcher.market.changes.follow_ups import (
     build_return_stop,
     choose_follow_up,
     draft_new_stops,
+    fill_unloaded,
     get_pricing_position,
 )
 from dispatcher.market.changes.jobs import edit_job
@@ -81,6 +82,7 @@ def call_off(
 def _add_return(job: pb.Job, short_job: pb.Job, at_us: int) -> pb.Job:
     """Return a copy of the job with its open stops failed and a return added. ``short_job`` omits those stops."""
     new_job = with_route(job, [*get_route(job), build_return_stop(job)])
+    fill_unloaded(get_route(new_job)[LAST - 1], job)
     for stop in open_stops(new_job)[:LAST]:
         end_stop(new_job, stop, timestamp(at_us), failed=True)
 

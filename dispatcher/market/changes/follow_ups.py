@@ -5,7 +5,7 @@ The failed stop is left unchanged. The new stops are priced like any other chang
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 
 from dispatcher.core.commands import PositionUpdate
@@ -96,13 +96,7 @@ def draft_follow_up(state: MarketState, job: pb.Job, report: pb.StopReported, at
     reach_last_stop(old_job, timestamp(at_us))
     add_waiting(old_job, report)
     last_stop.ClearField("arrive_time")  # otherwise its leg would be counted twice, as passed and as driven
-
-    # Everything on board is unloaded at the last stop, except the goods for missed stops.
-    last_stop.unloaded.Clear()
-    for name, change in zip(LOAD_FIELDS, compute_load_changes(job)[LAST], strict=True):
-        other_goods = sum(getattr(stop.unloaded, name) for stop in missed_stops)
-        if -change > other_goods:
-            setattr(last_stop.unloaded, name, -change - other_goods)
+    fill_unloaded(last_stop, job)
 
     closed_doors = [stop for stop in missed_stops if stop.nobody_there]
     if report.nobody_there:
@@ -136,6 +130,16 @@ def draft_follow_up(state: MarketState, job: pb.Job, report: pb.StopReported, at
     drafts.add(stop_reported=report)
     draft_new_stops(state, old_job, new_job, next_stop, by=lifecycle.RULE, position=position, drafts=drafts)
     return True
+
+
+def fill_unloaded(last_stop: pb.JobStop, job: pb.Job) -> None:
+    """Set the load of a job's last stop before others follow it: all goods on board except those for missed stops."""
+    missed_stops = find_missed_stops(get_route(job))
+    last_stop.unloaded.Clear()
+    for name, change in zip(LOAD_FIELDS, compute_load_changes(job)[LAST], strict=True):
+        other_goods = sum(getattr(stop.unloaded, name) for stop in missed_stops)
+        if -change > other_goods:
+            setattr(last_stop.unloaded, name, -change - other_goods)
 
 
 def find_missed_stops(route: Sequence[pb.JobStop]) -> list[pb.JobStop]:
@@ -210,7 +214,7 @@ def choose_follow_up(
         job = resume(called_off_job)
         count_follow_up(job.follow_up, called_off_job, job.fare, job.pay)
 
-    next_index = max(count_passed_stops(job), find_last_handover(job) + 1)
+    next_index = find_first_changeable(job)
     current_job, paused_us = _convert_pause_to_service(job, next_index, at_us)
     behind = get_route(job)[:next_index]
     ahead = get_route(current_job)[next_index:]
@@ -251,6 +255,35 @@ def choose_follow_up(
     plan = draft_new_stops(state, job, new_job, next_stop, by=by, position=visible_position, drafts=context)
     if plan.overload and new_stops[FIRST].loaded.ByteSize():
         raise WrongState("NO_ROOM", "the vehicle has no room for this stop's load", job_id=job.job_id)
+
+
+def find_first_changeable(job: pb.Job) -> int:
+    """Return the route index of the first stop that a follow-up can replace."""
+    return max(count_passed_stops(job), find_last_handover(job) + 1)
+
+
+def drop_attempts(state: MarketState, job: pb.Job, stop_ids: Collection[int], context: Context) -> None:
+    """Draft the job without the given second attempts. If they were its only open stops, a return replaces them."""
+    next_index = find_first_changeable(job)
+    route = get_route(job)
+    attempts = [stop for stop in route[next_index:] if stop.stop_id not in stop_ids]
+    if not attempts:
+        choice = pb.Progress(step=pb.PROGRESS_STEP_RETURN)
+        choose_follow_up(state, job, route[LAST], choice, by=lifecycle.RULE, at_us=context.now_us, context=context)
+        return
+
+    # The remaining attempts keep the whole pause.
+    pause_end_us = timestamp_us(route[next_index].after)
+    current_job, pause_us = _convert_pause_to_service(job, next_index, pause_end_us)
+    ahead = [get_stop(current_job, stop.stop_id) for stop in attempts]
+    position = get_pricing_position(state, job, context.now_us, context)
+    new_job = _price_route(state, current_job, route[:next_index], ahead, pause_us, position, context.now_us)
+    _limit_prices(new_job, job, lifecycle.RULE)
+
+    next_stop = get_route(new_job)[next_index]
+    if pause_us:
+        set_time(next_stop.after, pause_end_us)
+    draft_new_stops(state, job, new_job, next_stop, by=lifecycle.RULE, position=position, drafts=context)
 
 
 def price_without_follow_ups(state: MarketState, job: pb.Job, at_us: int, context: Context) -> pb.Job | None:

@@ -73,6 +73,9 @@ def compute_due_at(job: pb.Job, stop: pb.JobStop) -> int:
     due = max(_compute_goods_due(job, stop), 0)
     if stop.stop_id == job.stops[LAST].stop_id:
         due += compute_fare_due(job)
+    elif job.pays_cash and stop.state == pb.STOP_STATE_FAILED and stop.stop_id == get_dropoff(job).stop_id:
+        # If the goods were delivered after all, the fare was due as it stood before any follow-up.
+        due += max(compute_unpaid(job, job.fare.total.minor_units - job.follow_up.fare_minor_units), 0)
     return saturate(due)
 
 

@@ -20,7 +20,9 @@ from dispatcher.market.job_model.stops import (
     HANDOVER,
     LAST,
     find_latest_attempt,
+    find_unretried_stops,
     get_dropoff,
+    get_route,
     get_stop,
     to_point,
 )
@@ -196,9 +198,29 @@ def prepend_skipped_reports(job: pb.Job, work: pb.InterruptedJob, report: pb.Sto
     if report.step != COMPLETED:
         return [report]
 
-    ended_ids = {other.stop for other in (*work.recorded, *work.waiting, *work.refused) if other.step != ARRIVED}
+    late_reports = (*work.waiting, *work.refused)
+    ended_ids = {other.stop for other in (*work.recorded, *late_reports) if other.step != ARRIVED}
     implied_reports = [other for other in build_skipped_reports(job, report) if other.stop not in ended_ids]
+
+    reported_ids = {other.stop for other in late_reports if other.step != ARRIVED}
+    implied_reports += [
+        _build_report_with_due_cash(job, report.courier_id, stop, COMPLETED, timestamp_us(report.time))
+        for stop in _find_stops_called_off_before(job, report.stop)
+        if stop.stop_id not in reported_ids
+    ]
     return [*implied_reports, report]
+
+
+def _find_stops_called_off_before(job: pb.Job, stop_id: int) -> list[pb.JobStop]:
+    """If ``stop_id`` is a called-off drop-off, return the stops that failed only because of the same call-off."""
+    dropoff = get_dropoff(job)
+    if not job.follow_up.called_off_by or stop_id != dropoff.stop_id:
+        return []
+    return [
+        stop
+        for stop in find_unretried_stops(get_route(job))
+        if stop.stop_id != stop_id and stop.end_time == dropoff.end_time and not stop.nobody_there
+    ]
 
 
 def keep_late_report(state: MarketState, request: pb.ReportProgressRequest, context: Context) -> bool:

@@ -9,7 +9,14 @@ from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import clear_fields, copy_message
 from dispatcher.core.times import known_end_us, timestamp, timestamp_us
 from dispatcher.ledger import journal
-from dispatcher.market.changes.follow_ups import choose_follow_up, find_missed_stops, price_without_follow_ups
+from dispatcher.market.changes.follow_ups import (
+    are_follow_ups,
+    choose_follow_up,
+    drop_attempts,
+    find_first_changeable,
+    find_missed_stops,
+    price_without_follow_ups,
+)
 from dispatcher.market.changes.jobs import resume
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import differs_from_due, take_cash
@@ -19,12 +26,14 @@ from dispatcher.market.job_model.stops import (
     LAST,
     NEVER,
     RETURN,
+    SECOND_ATTEMPT,
     close_stops,
     find_latest_attempt,
     get_dropoff,
     get_route,
     get_stop,
     is_returning,
+    open_stops,
     was_reached,
     with_route,
 )
@@ -40,7 +49,7 @@ from dispatcher.market.payments.rebilling import (
     sum_courier_cash,
 )
 from dispatcher.market.payments.settlement import hold_new_bill
-from dispatcher.market.shared.interventions import get_job_fields, record_intervention
+from dispatcher.market.shared.interventions import check_reason, get_job_fields, record_intervention
 from dispatcher.market.shared.job_checks import get_job_or_past
 from dispatcher.market.shared.late_work import find_courier_work, find_meter, is_about_bill, list_waiting_expenses
 from dispatcher.market.state.changes import forget_courier
@@ -70,40 +79,58 @@ def prepare_late_work(
 ) -> None:
     """Draft the next step, if any, that is required before a late delivery report can be accepted.
 
-    If the reports deliver the job, cancel it so that it is not delivered twice. If they make a return unnecessary, the
-    cancellation prices the job without it, unless it must first be replaced with a second attempt.
+    Second attempts at the delivered stops are dropped. If no goods are left, the job is cancelled so that it is not
+    delivered twice, and priced without its return, unless that must first be replaced with a second attempt.
     """
-    deliveries = {report.stop: report for report in reversed(late_work.waiting) if report.step == COMPLETED}
-    if stop := _find_stop_to_retry(job, deliveries):
-        choice = pb.Progress(step=pb.PROGRESS_STEP_TRY_AGAIN)
-        at_us = timestamp_us(deliveries[stop.stop_id].time)
-        choose_follow_up(state, job, stop, choice, by=lifecycle.OPERATOR, at_us=at_us, context=context)
-        return
-
+    check_reason(request)
     _check_acceptable(job, late_work)
     if job.state in lifecycle.TERMINAL:
         return
 
-    if _can_remove_return(job, deliveries):
+    deliveries = {report.stop: report for report in reversed(late_work.waiting) if report.step == COMPLETED}
+    if attempt_ids := _find_needless_attempts(job, deliveries):
+        drop_attempts(state, job, attempt_ids, context)
+    elif stop := _find_stop_to_retry(job, deliveries):
+        choice = pb.Progress(step=pb.PROGRESS_STEP_TRY_AGAIN)
+        at_us = timestamp_us(deliveries[stop.stop_id].time)
+        choose_follow_up(state, job, stop, choice, by=lifecycle.OPERATOR, at_us=at_us, context=context)
+    elif _can_remove_return(job, deliveries):
         end_now(state, request, context, price_without_follow_ups(state, job, context.now_us, context))
-    elif job.stops[LAST].stop_id in deliveries:
-        end_now(state, request, context)
+    elif (last_stop := job.stops[LAST]).stop_id in deliveries:
+        if _leaves_goods(job, deliveries) and not is_returning(job):
+            text = "the goods of a failed stop are still on board: first cancel the job, so that they are returned"
+            raise WrongState("GOODS_ABOARD", text, job_id=job.job_id)
+
+        leads_back = last_stop.purpose == SECOND_ATTEMPT and last_stop != get_dropoff(job)
+        shortened_job = price_without_follow_ups(state, job, context.now_us, context) if leads_back else None
+        end_now(state, request, context, shortened_job)
+
+
+def _leaves_goods(job: pb.Job, delivered_ids: Collection[int]) -> bool:
+    """Return whether the goods of a failed stop remain on board after the given stops are served."""
+    missed_stops = find_missed_stops(get_route(job))
+    return lifecycle.has_goods_aboard(job) and any(stop.stop_id not in delivered_ids for stop in missed_stops)
+
+
+def _find_needless_attempts(job: pb.Job, delivered_ids: Collection[int]) -> set[int]:
+    """Return the IDs of the planned attempts at delivered stops. A chosen attempt that completes the job is kept."""
+    ahead = [stop for stop in open_stops(job) if stop.purpose != HANDOVER]
+    completes_job = len(ahead) == 1 and ahead[LAST].is_chosen and not _leaves_goods(job, delivered_ids)
+    if completes_job or not are_follow_ups(ahead):
+        return set()
+
+    changeable = get_route(job)[find_first_changeable(job) :]
+    return {stop.stop_id for stop in changeable if stop.purpose == SECOND_ATTEMPT and stop.stop_id in delivered_ids}
 
 
 def _find_stop_to_retry(job: pb.Job, delivered_ids: Collection[int]) -> pb.JobStop | None:
-    """Return the delivered stop that must replace a planned return, or None.
+    """Return the delivered stop that must replace an empty return, or None.
 
-    The drop-off is always retried, because a cash fare is due there only if it is the last stop.
+    This reprices a job that was called off, and gives a last stop to a job whose return was handed over.
     """
-    if job.state != lifecycle.PICKED_UP or not is_returning(job):
+    if job.state != lifecycle.PICKED_UP or not _is_return_empty(job, delivered_ids):
         return None
-
-    dropoff = get_dropoff(job)
-    is_empty = _is_return_empty(job, delivered_ids)
-    # After a call-off, reaching the drop-off skips the stops before it, as it does on any route.
-    if dropoff.stop_id in delivered_ids and (is_empty or job.follow_up.called_off_by):
-        return dropoff
-    if is_empty and not _can_remove_return(job, delivered_ids):
+    if job.follow_up.called_off_by or not _can_remove_return(job, delivered_ids):
         return find_missed_stops(get_route(job))[LAST]
     return None
 
@@ -264,7 +291,7 @@ def _take_late_cash(
     corrected_ids = {find_latest_attempt(job, stop).stop_id for stop in corrected_stops}
 
     postings = pb.Postings()
-    for stop_id, report in reports.items():
+    for stop_id, report in sorted(reports.items(), key=lambda item: item[0] == dropoff.stop_id):  # drop-off last
         # Nothing is due at a return, so any cash there came from a completion with no stop and belongs to the drop-off.
         if stop_id == dropoff.stop_id and report.step == COMPLETED and report.courier_id == job.courier_id:
             for stop in job.stops:

@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from typing import Any
 
 import pytest
-from hypothesis import given
+from hypothesis import assume, example, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.messages import copy_message
 from dispatcher.core.times import timestamp
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import queries
 from dispatcher.market.job_model.loads import compute_load_changes
-from dispatcher.market.job_model.stops import DROPOFF_ID, RETURN, find_unretried_stops, open_stops
+from dispatcher.market.job_model.stops import DROPOFF_ID, RETURN, find_unretried_stops, is_returning, open_stops
 from gig.v1 import pb
 from tests.dispatcher.market.changes.helpers import cash_taken
 from tests.support.kit import HERE, MarketHarness, intervention, north, place_at, stop
@@ -26,11 +28,11 @@ DELIVERY = pb.JOB_KIND_DELIVERY
 DOOR = north(4000)
 
 
-def aboard(**order: object) -> PhoneBench:
+def aboard(*, follow_up: pb.FollowUpKind.ValueType = pb.FOLLOW_UP_KIND_RETURN, **order: object) -> PhoneBench:
     """Return a market in which Bo has a parcel for 4 km. It costs $4 and $2 a km, and he gets $3 and $1.50 a km."""
     chosen = policy.load("plain")
     chosen.ClearField("surge")
-    chosen.jobs.ClearField("nobody_there")
+    chosen.jobs.nobody_there.follow_up = follow_up
     chosen.travel.straight_line.circuity = 1.0
     del chosen.fares[:], chosen.pays[:]
     chosen.fares.add(kind=DELIVERY, base=400, per_km=200)
@@ -231,6 +233,107 @@ def test_an_accepted_late_delivery_serves_its_stop_and_only_undelivered_goods_re
         assert bench.job().outcome == pb.JOB_OUTCOME_DELIVERED
         bench.check_replays()
         assert (bench.balances(), bench.job().trip_distance_metres) == ((900, 1200), 4000)
+
+
+CASH = {1: 100, 2: 200, DROPOFF_ID: 3500}
+
+
+def visit_three_doors(results: list[str], **order: Any) -> PhoneBench:
+    """Visit doors with the cash in ``CASH``. "called off" cancels the job at a door and skips the remaining ones."""
+    doors = [stop(north(1000 * number), collect_minor_units=CASH[number], unloaded={"parcels": 1}) for number in (1, 2)]
+    bench = aboard(stops=doors, collect_minor_units=CASH[DROPOFF_ID], load=pb.Load(parcels=3), **order)
+    for stop_id, place, result in zip(CASH, (north(1000), north(2000), DOOR), results, strict=True):
+        bench.drive(place, 300)
+        if bench.job().follow_up.called_off_by:
+            continue
+        if result == "called off":
+            cancel(bench)
+        elif result == "served":
+            bench.progress("COMPLETED", stop=stop_id)
+        else:
+            bench.progress("FAILED", stop=stop_id, nobody_there=result == "nobody")
+    return bench
+
+
+@given(
+    st.lists(st.sampled_from(["served", "refused", "nobody", "called off"]), min_size=3, max_size=3),
+    st.sampled_from([pb.FOLLOW_UP_KIND_RETURN, pb.FOLLOW_UP_KIND_SECOND_ATTEMPT]),
+    st.sets(st.sampled_from(list(CASH)), min_size=1),
+)
+@example(["served", "refused", "called off"], pb.FOLLOW_UP_KIND_RETURN, {DROPOFF_ID})
+@example(["served", "served", "refused"], pb.FOLLOW_UP_KIND_RETURN, {DROPOFF_ID})
+@example(["served", "called off", "served"], pb.FOLLOW_UP_KIND_RETURN, {DROPOFF_ID})
+def test_follow_ups_remain_exactly_for_the_goods_that_were_not_delivered_late(
+    results: list[str], follow_up: pb.FollowUpKind.ValueType, delivered: set[int]
+) -> None:
+    bench = visit_three_doors(results, follow_up=follow_up, pays_cash=True)
+    failed = {missed.stop_id for missed in bench.job().stops if missed.state == pb.STOP_STATE_FAILED}
+    retried = {attempt.first_attempt_id for attempt in open_stops(bench.job())}
+    late = delivered & (failed - retried)
+    assume(late)
+    for stop_id in late:
+        fare = 1200 if stop_id == DROPOFF_ID else 0
+        bench.progress("COMPLETED", stop=stop_id, cash_minor_units=CASH[stop_id] + fare)
+    bench.do(intervention("accept_report", "job", live=bench.phone(), **BY))
+
+    if "called off" in results and DROPOFF_ID in late:  # reaching the drop-off implies the stops that were called off
+        late.update(list(CASH)[results.index("called off") :])
+    undelivered = failed - late
+    assert (bench.job().outcome == pb.JOB_OUTCOME_DELIVERED) == (not undelivered)
+    assert cash_taken(bench) == sum(CASH[stop_id] for stop_id in CASH.keys() - undelivered)
+    assert not queries.cash_differences(bench.market)
+    if is_returning(bench.job()):
+        assert -sum(compute_load_changes(bench.job())[-1]) == len(undelivered)
+    bench.check_replays()
+
+
+@given(st.sets(st.sampled_from([1, 2]), min_size=1), st.sampled_from(["refused", "nobody"]), st.booleans())
+def test_a_late_delivery_cancels_its_second_attempt(late: set[int], second_door: str, has_arrived: bool) -> None:
+    doors = [stop(north(1000 * number), unloaded={"parcels": 1}) for number in (1, 2)]
+    bench = aboard(follow_up=pb.FOLLOW_UP_KIND_SECOND_ATTEMPT, stops=doors, load=pb.Load(parcels=3))
+    for stop_id, result in ((1, "nobody"), (2, second_door)):
+        bench.drive(north(1000 * stop_id), 300)
+        bench.progress("FAILED", stop=stop_id, nobody_there=result == "nobody")
+        if stop_id in late:
+            bench.progress("COMPLETED", stop=stop_id, cash_minor_units=0)
+    bench.drive(DOOR, 600)
+    bench.progress("COMPLETED")
+    first_attempt = copy_message(open_stops(bench.job())[0])
+
+    if has_arrived and late == {1} and second_door == "nobody":  # an attempt in progress is the courier's to finish
+        bench.progress("ARRIVED", stop=first_attempt.stop_id)
+        bench.do(intervention("accept_report", "job", live=bench.phone(), **BY))
+        assert [ahead.first_attempt_id for ahead in open_stops(bench.job())] == [1, 2]
+        return
+
+    bench.do(intervention("accept_report", "job", live=bench.phone(), **BY))
+    if late == {1, 2}:
+        assert (bench.job().outcome, bench.balances()) == (pb.JOB_OUTCOME_DELIVERED, (900, 1200))
+    elif (late, second_door) == ({1}, "refused"):
+        bring_back(bench)
+    else:
+        (attempt,) = open_stops(bench.job())
+        assert ({attempt.first_attempt_id}, attempt.after) == ({1, 2} - late, first_attempt.after)
+    bench.check_replays()
+
+
+def test_a_late_delivery_does_not_end_a_job_whose_other_goods_were_handed_over() -> None:
+    bench = aboard(stops=[stop(north(1000), unloaded={"parcels": 1})], load=pb.Load(parcels=2))
+    bench.progress("FAILED", stop=1)
+    bench.drive(DOOR, 600)
+    MarketHarness.online(bench, "cy", bench.at)
+    handover = {"assignment": to("cy", AGREED), "handover_place": place_at(bench.at)}
+    bench.do(intervention("hand_over_job", "job", live=bench.phone(), **handover, **BY))
+    bench.progress("COMPLETED", courier_id="cy", stop=open_stops(bench.job())[0].stop_id)
+    bench.progress("COMPLETED", stop=DROPOFF_ID)
+
+    with pytest.raises(WrongState, match="still on board"):
+        bench.do(intervention("accept_report", "job", **BY))
+    cancel(bench)
+    bench.do(intervention("accept_report", "job", **BY))
+
+    assert [ahead.purpose for ahead in open_stops(bench.job())] == [RETURN]
+    assert -sum(compute_load_changes(bench.job())[-1]) == 1
 
 
 @pytest.mark.parametrize(("returned_km", "balances"), [(0, (900, 1200)), (2, (1200, 1600)), (4, (1500, 2000))])
