@@ -198,28 +198,30 @@ def prepend_skipped_reports(job: pb.Job, work: pb.InterruptedJob, report: pb.Sto
     if report.step != COMPLETED:
         return [report]
 
-    late_reports = (*work.waiting, *work.refused)
-    ended_ids = {other.stop for other in (*work.recorded, *late_reports) if other.step != ARRIVED}
+    ends = [other for other in (*work.recorded, *work.waiting, *work.refused) if other.step != ARRIVED]
+    ended_ids = {other.stop for other in ends}
     implied_reports = [other for other in build_skipped_reports(job, report) if other.stop not in ended_ids]
 
-    reported_ids = {other.stop for other in late_reports if other.step != ARRIVED}
-    implied_reports += [
-        _build_report_with_due_cash(job, report.courier_id, stop, COMPLETED, timestamp_us(report.time))
-        for stop in _find_stops_called_off_before(job, report.stop)
-        if stop.stop_id not in reported_ids
-    ]
+    if report.stop == get_dropoff(job).stop_id:
+        reported_ids = {other.stop for other in ends if other.courier_id}  # the others are derived from the stops
+        implied_reports += [
+            _build_report_with_due_cash(job, report.courier_id, stop, COMPLETED, timestamp_us(report.time))
+            for stop in _find_stops_called_off(job)
+            if stop.stop_id not in reported_ids
+        ]
     return [*implied_reports, report]
 
 
-def _find_stops_called_off_before(job: pb.Job, stop_id: int) -> list[pb.JobStop]:
-    """If ``stop_id`` is a called-off drop-off, return the stops that failed only because of the same call-off."""
-    dropoff = get_dropoff(job)
-    if not job.follow_up.called_off_by or stop_id != dropoff.stop_id:
+def _find_stops_called_off(job: pb.Job) -> list[pb.JobStop]:
+    """Return the stops before the drop-off that failed only because the job was called off."""
+    if not job.follow_up.called_off_by:
         return []
+
+    dropoff = get_dropoff(job)
     return [
         stop
         for stop in find_unretried_stops(get_route(job))
-        if stop.stop_id != stop_id and stop.end_time == dropoff.end_time and not stop.nobody_there
+        if stop.stop_id != dropoff.stop_id and stop.end_time == dropoff.end_time and not stop.nobody_there
     ]
 
 
@@ -257,6 +259,11 @@ def keep_late_report(state: MarketState, request: pb.ReportProgressRequest, cont
         is_work = stop.state == pb.STOP_STATE_REMOVED or (needs_operator and report.step == COMPLETED)
     else:
         is_work = bool(work.recorded or work.waiting) or progress.step not in GIVING_UP
+
+    if report.step == FAILED and get_stop(job, report.stop) in _find_stops_called_off(job):
+        # Without this report, a later one for the drop-off would imply that the stop was served.
+        is_work = True
+        is_new |= not any(other.courier_id and other.stop == report.stop for other in work.recorded)
 
     if not (is_work or progress.HasField("cash_minor_units")) or not is_new:
         return False

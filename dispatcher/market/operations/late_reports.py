@@ -55,6 +55,7 @@ from dispatcher.market.shared.late_work import find_courier_work, find_meter, is
 from dispatcher.market.state.changes import forget_courier
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
+from dispatcher.pricing.prices import CALLED_OFF, remove_lines
 from gig.v1 import pb
 
 
@@ -96,14 +97,23 @@ def prepare_late_work(
         choose_follow_up(state, job, stop, choice, by=lifecycle.OPERATOR, at_us=at_us, context=context)
     elif _can_remove_return(job, deliveries):
         end_now(state, request, context, price_without_follow_ups(state, job, context.now_us, context))
-    elif (last_stop := job.stops[LAST]).stop_id in deliveries:
+    elif job.stops[LAST].stop_id in deliveries:
         if _leaves_goods(job, deliveries) and not is_returning(job):
             text = "the goods of a failed stop are still on board: first cancel the job, so that they are returned"
             raise WrongState("GOODS_ABOARD", text, job_id=job.job_id)
+        end_now(state, request, context)
+    elif get_dropoff(job).stop_id in deliveries:
+        _withdraw_call_off_credit(state, job, context)
 
-        leads_back = last_stop.purpose == SECOND_ATTEMPT and last_stop != get_dropoff(job)
-        shortened_job = price_without_follow_ups(state, job, context.now_us, context) if leads_back else None
-        end_now(state, request, context, shortened_job)
+
+def _withdraw_call_off_credit(state: MarketState, job: pb.Job, context: Context) -> None:
+    """Draft the job at its booked fare if a call-off has lowered it."""
+    credit = -sum(line.minor_units for line in job.fare.lines if line.kind == CALLED_OFF)
+    if credit > 0:
+        new_job = copy_message(job)
+        remove_lines(new_job.fare, CALLED_OFF)
+        new_job.follow_up.fare_minor_units += credit
+        context.add(stop_changed=pb.StopChanged(job=new_job, plan=state.couriers[job.courier_id].plan))
 
 
 def _leaves_goods(job: pb.Job, delivered_ids: Collection[int]) -> bool:
@@ -112,33 +122,46 @@ def _leaves_goods(job: pb.Job, delivered_ids: Collection[int]) -> bool:
     return lifecycle.has_goods_aboard(job) and any(stop.stop_id not in delivered_ids for stop in missed_stops)
 
 
+def _list_stops_ahead(job: pb.Job) -> list[pb.JobStop]:
+    return [stop for stop in open_stops(job) if stop.purpose != HANDOVER]
+
+
 def _find_needless_attempts(job: pb.Job, delivered_ids: Collection[int]) -> set[int]:
-    """Return the IDs of the planned attempts at delivered stops. A chosen attempt that completes the job is kept."""
-    ahead = [stop for stop in open_stops(job) if stop.purpose != HANDOVER]
-    completes_job = len(ahead) == 1 and ahead[LAST].is_chosen and not _leaves_goods(job, delivered_ids)
-    if completes_job or not are_follow_ups(ahead):
+    """Return the IDs of the attempts at delivered stops, except one that a person added and that completes the job."""
+    ahead = _list_stops_ahead(job)
+    if not are_follow_ups(ahead):
         return set()
 
     changeable = get_route(job)[find_first_changeable(job) :]
-    return {stop.stop_id for stop in changeable if stop.purpose == SECOND_ATTEMPT and stop.stop_id in delivered_ids}
+    attempts = [stop for stop in changeable if stop.purpose == SECOND_ATTEMPT and stop.stop_id in delivered_ids]
+    if attempts and len(ahead) == 1 and not _leaves_goods(job, delivered_ids):
+        (attempt,) = attempts
+        if attempt.is_chosen or not get_stop(job, attempt.first_attempt_id).nobody_there:
+            return set()
+    return {stop.stop_id for stop in attempts}
 
 
 def _find_stop_to_retry(job: pb.Job, delivered_ids: Collection[int]) -> pb.JobStop | None:
     """Return the delivered stop that must replace an empty return, or None.
 
-    This reprices a job that was called off, and gives a last stop to a job whose return was handed over.
+    The drop-off is always retried, so that the job is priced as of its delivery.
     """
     if job.state != lifecycle.PICKED_UP or not _is_return_empty(job, delivered_ids):
         return None
+
+    dropoff = get_dropoff(job)
+    if dropoff.stop_id in delivered_ids and dropoff.state == pb.STOP_STATE_FAILED:
+        return dropoff
     if job.follow_up.called_off_by or not _can_remove_return(job, delivered_ids):
         return find_missed_stops(get_route(job))[LAST]
     return None
 
 
 def _is_return_empty(job: pb.Job, delivered_ids: Collection[int]) -> bool:
-    """Return whether the job ends with a return whose goods were all delivered at the given stops."""
+    """Return whether only a return is left of the job, and all of its goods were delivered at the given stops."""
     missed_ids = {stop.stop_id for stop in find_missed_stops(get_route(job))}
-    return is_returning(job) and bool(missed_ids) and missed_ids.issubset(delivered_ids)
+    is_only_return = is_returning(job) and len(_list_stops_ahead(job)) <= 1
+    return is_only_return and bool(missed_ids) and missed_ids.issubset(delivered_ids)
 
 
 def _can_remove_return(job: pb.Job, delivered_ids: Collection[int]) -> bool:

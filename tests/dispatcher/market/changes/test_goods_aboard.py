@@ -317,6 +317,46 @@ def test_a_late_delivery_cancels_its_second_attempt(late: set[int], second_door:
     bench.check_replays()
 
 
+def test_a_late_delivery_keeps_the_job_open_for_a_stop_before_the_return() -> None:
+    bench = visit_three_doors(["nobody", "served", "nobody"])
+    bench.progress("COMPLETED", stop=DROPOFF_ID, cash_minor_units=CASH[DROPOFF_ID])
+    move_stop(bench, 1, place_at(north(1200)))
+    bench.do(intervention("accept_report", "job", live=bench.phone(), **BY))
+
+    assert open_stops(bench.job())[0].first_attempt_id == 1
+
+
+@pytest.mark.parametrize("accepts_each", [False, True])
+def test_a_failure_reported_after_a_call_off_keeps_its_goods_on_board(accepts_each: bool) -> None:
+    bench = visit_three_doors(["called off"] * 3)
+    bench.progress("FAILED", stop=1, nobody_there=True)
+    if accepts_each:
+        bench.do(intervention("accept_report", "job", live=bench.phone(), **BY))
+    bench.progress("COMPLETED", stop=DROPOFF_ID)
+    bench.do(intervention("accept_report", "job", live=bench.phone(), **BY))
+
+    assert cash_taken(bench) == CASH[2] + CASH[DROPOFF_ID]
+    bring_back(bench)
+    assert bench.balances()[1] == 1200
+
+
+@pytest.mark.parametrize("is_called_off", [False, True])
+def test_the_price_of_a_late_drop_off_does_not_depend_on_where_the_courier_went_next(is_called_off: bool) -> None:
+    bench = aboard(collect_minor_units=100)
+    if is_called_off:
+        cancel(bench)
+    bench.drive(DOOR, 600)
+    if not is_called_off:
+        bench.progress("FAILED", nobody_there=True)
+    bench.progress("COMPLETED", stop=DROPOFF_ID, cash_minor_units=100)
+    bench.drive(HERE, 600)
+    if is_called_off:
+        move_stop(bench, DROPOFF_ID, place_at(north(4010)))
+    bench.do(intervention("accept_report", "job", live=bench.phone(), **BY))
+
+    assert bench.balances() == pytest.approx((900, 1200), abs=3)
+
+
 def test_a_late_delivery_does_not_end_a_job_whose_other_goods_were_handed_over() -> None:
     bench = aboard(stops=[stop(north(1000), unloaded={"parcels": 1})], load=pb.Load(parcels=2))
     bench.progress("FAILED", stop=1)
