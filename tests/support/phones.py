@@ -12,7 +12,8 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market, queries
-from dispatcher.market.state.positions import Phones
+from dispatcher.market.engine.scheduler import SimulatedPositions
+from dispatcher.market.state.positions import Phones, PositionDelta
 from dispatcher.measures import Measures
 from geo.positions.live_index import PositionUpdates
 from geo.travel.roads.model import Roads
@@ -44,6 +45,7 @@ class PhoneBench(MarketHarness):
         super().__init__(chosen, zones, roads)
         self.at = HERE
         self.roads = roads or Roads()
+        self._positions = SimulatedPositions(lambda: self.market, self._get_delta)
         self.restart()
 
     def restart(self) -> None:
@@ -55,6 +57,13 @@ class PhoneBench(MarketHarness):
         self.market.enable_gps_checks(
             Phones(lambda _: self._trail.get_sightings(1), self._positions_e7, lambda _: self._fix)
         )
+
+    def _get_delta(self, _now_us: int) -> PositionDelta:
+        """Return Bo's live position if it differs from the log, as a server does for each round."""
+        if self._fix is None:
+            return PositionDelta.none()
+        numbers = np.array([1])
+        return queries.position_delta(self.market, numbers, *self._positions_e7(numbers))
 
     def _positions_e7(self, numbers: Ints) -> tuple[Ints, Ints]:
         return np.full(numbers.size, to_e7(self.at[0])), np.full(numbers.size, to_e7(self.at[1]))
