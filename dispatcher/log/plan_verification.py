@@ -109,6 +109,8 @@ class PlanChecker:
                 self.jobs[body.job_id] = _Job.from_job(body.job)
             case pb.StopChanged():
                 yield from self._check_change(body)
+            case pb.LostJobCompleted() if body.job.job_id in self.jobs:  # it may have served a failed stop
+                self.jobs[body.job.job_id] = _Job.from_job(body.job)
             case pb.OfferMade():
                 self.offered[body.offer.courier_id] = list(body.offer.plan)
             case pb.OfferAnswered():

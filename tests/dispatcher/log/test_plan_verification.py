@@ -9,9 +9,10 @@ from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market
 from gig.v1 import pb
-from tests.support.kit import MarketHarness, stop
+from tests.support.kit import MarketHarness, intervention, stop
 from tests.support.logs import violations
 from tests.support.market.changes import accept, answer, quote
+from tests.support.market.operations import BY
 from tests.support.market.plans import at, holding, reserving
 
 DELIVERY = pb.JOB_KIND_DELIVERY
@@ -57,6 +58,18 @@ def test_it_finds_a_change_that_loads_too_much() -> None:
     answer(harness, change)
     assert with_capacity(harness, "parcels", 3) == []
     assert with_capacity(harness, "parcels", 2) == ["(stop_changed): courier bo has 3 parcels in a vehicle for 2"]
+
+
+def test_it_unloads_a_failed_stop_whose_late_delivery_is_accepted() -> None:
+    harness = roomy()
+    two = pb.Load(parcels=2)
+    carry(harness, load=two, stops=[stop(at(300), unloaded=two), stop(at(600), loaded=two)])
+    harness.progress("FAILED", stop=1)
+    harness.progress("COMPLETED", stop=1, cash_minor_units=0)
+    harness.do(intervention("accept_report", "job", **BY))
+    harness.progress("COMPLETED", stop=2)
+
+    assert with_capacity(harness, "parcels", 2) == []
 
 
 def test_it_counts_the_load_of_a_failed_stop() -> None:
