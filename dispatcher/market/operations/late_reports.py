@@ -55,7 +55,7 @@ from dispatcher.market.shared.late_work import find_courier_work, find_meter, is
 from dispatcher.market.state.changes import forget_courier
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
-from dispatcher.pricing.prices import CALLED_OFF, remove_lines
+from dispatcher.pricing.prices import CALLED_OFF, count_follow_up, remove_lines
 from gig.v1 import pb
 
 
@@ -108,11 +108,10 @@ def prepare_late_work(
 
 def _withdraw_call_off_credit(state: MarketState, job: pb.Job, context: Context) -> None:
     """Draft the job at its booked fare if a call-off has lowered it."""
-    credit = -sum(line.minor_units for line in job.fare.lines if line.kind == CALLED_OFF)
-    if credit > 0:
-        new_job = copy_message(job)
-        remove_lines(new_job.fare, CALLED_OFF)
-        new_job.follow_up.fare_minor_units += credit
+    new_job = copy_message(job)
+    remove_lines(new_job.fare, CALLED_OFF)
+    if new_job.fare.total.minor_units > job.fare.total.minor_units:
+        count_follow_up(new_job.follow_up, job, new_job.fare, new_job.pay)
         context.add(stop_changed=pb.StopChanged(job=new_job, plan=state.couriers[job.courier_id].plan))
 
 

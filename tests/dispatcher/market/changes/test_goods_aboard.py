@@ -26,6 +26,7 @@ from tests.support.phones import PhoneBench
 
 DELIVERY = pb.JOB_KIND_DELIVERY
 DOOR = north(4000)
+CASH = {1: 100, 2: 200, DROPOFF_ID: 3500}
 
 
 def aboard(*, follow_up: pb.FollowUpKind.ValueType = pb.FOLLOW_UP_KIND_RETURN, **order: object) -> PhoneBench:
@@ -43,6 +44,12 @@ def aboard(*, follow_up: pb.FollowUpKind.ValueType = pb.FOLLOW_UP_KIND_RETURN, *
     bench.accept(kind=DELIVERY, dropoff=DOOR, **order)
     bench.progress("PICKED_UP")
     return bench
+
+
+def aboard_for_three_doors(**order: Any) -> PhoneBench:
+    """Return a market in which Bo has a parcel for each of three doors, where the amounts in ``CASH`` are due."""
+    doors = [stop(north(1000 * number), collect_minor_units=CASH[number], unloaded={"parcels": 1}) for number in (1, 2)]
+    return aboard(stops=doors, collect_minor_units=CASH[DROPOFF_ID], load=pb.Load(parcels=3), **order)
 
 
 def cancel(bench: PhoneBench, fault: str = "PLATFORM") -> None:
@@ -202,20 +209,18 @@ def test_resuming_a_cancelled_delivery_with_a_waiver_costs_the_agreed_fare_and_n
 def test_an_accepted_late_delivery_serves_its_stop_and_only_undelivered_goods_return(
     failed: set[int], data: st.DataObject
 ) -> None:
-    cash = {1: 100, 2: 200, DROPOFF_ID: 3500}
-    doors = [stop(north(1000 * number), collect_minor_units=cash[number], unloaded={"parcels": 1}) for number in (1, 2)]
-    bench = aboard(stops=doors, collect_minor_units=cash[DROPOFF_ID], load=pb.Load(parcels=3))
+    bench = aboard_for_three_doors()
     delivered_late = set()
     is_pending = False
 
-    for stop_id, place in zip(cash, (north(1000), north(2000), DOOR), strict=True):
+    for stop_id, place in zip(CASH, (north(1000), north(2000), DOOR), strict=True):
         bench.drive(place, 300)
         bench.progress("FAILED" if stop_id in failed else "COMPLETED", stop=stop_id)
 
         missed = [other for other in sorted(failed - delivered_late) if other <= stop_id]
         late = [other for other in missed if data.draw(st.booleans())]
         for other in late:
-            bench.progress("COMPLETED", stop=other, cash_minor_units=cash[other])
+            bench.progress("COMPLETED", stop=other, cash_minor_units=CASH[other])
         delivered_late.update(late)
 
         is_pending |= bool(late)
@@ -225,7 +230,7 @@ def test_an_accepted_late_delivery_serves_its_stop_and_only_undelivered_goods_re
 
     undelivered = failed - delivered_late
     assert {missed.stop_id for missed in find_unretried_stops(bench.job().stops)} == undelivered
-    assert cash_taken(bench) == sum(cash[stop_id] for stop_id in cash.keys() - undelivered)
+    assert cash_taken(bench) == sum(CASH[stop_id] for stop_id in CASH.keys() - undelivered)
     if undelivered:
         assert -sum(compute_load_changes(bench.job())[-1]) == len(undelivered)
         bring_back(bench)
@@ -235,13 +240,9 @@ def test_an_accepted_late_delivery_serves_its_stop_and_only_undelivered_goods_re
         assert (bench.balances(), bench.job().trip_distance_metres) == ((900, 1200), 4000)
 
 
-CASH = {1: 100, 2: 200, DROPOFF_ID: 3500}
-
-
 def visit_three_doors(results: list[str], **order: Any) -> PhoneBench:
-    """Visit doors with the cash in ``CASH``. "called off" cancels the job at a door and skips the remaining ones."""
-    doors = [stop(north(1000 * number), collect_minor_units=CASH[number], unloaded={"parcels": 1}) for number in (1, 2)]
-    bench = aboard(stops=doors, collect_minor_units=CASH[DROPOFF_ID], load=pb.Load(parcels=3), **order)
+    """Report a result at each door. "called off" cancels the job at a door and skips the remaining ones."""
+    bench = aboard_for_three_doors(**order)
     for stop_id, place, result in zip(CASH, (north(1000), north(2000), DOOR), results, strict=True):
         bench.drive(place, 300)
         if bench.job().follow_up.called_off_by:
