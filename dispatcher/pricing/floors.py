@@ -14,7 +14,11 @@ from dispatcher.core.times import SECOND, duration_us
 from dispatcher.pricing.tariffs import BASIS_POINTS, cap_amount, div_round_half_up
 from gig.v1 import pb
 
-METRES_PER_MILE = Fraction(1_609_344, 1000)
+MILLIMETRES_PER_MILE = 1_609_344
+METRES_PER_MILE = Fraction(MILLIMETRES_PER_MILE, 1000)
+# These turn the scaled rates in ``Terms.compute_due`` into minor units per second and per metre.
+_SECOND_DIVISOR = 3600 * BASIS_POINTS
+_METRE_DIVISOR = 10**6 * MILLIMETRES_PER_MILE
 AMOUNTS: Final = ("per_hour", "per_mile_thousandths", "per_km_thousandths", "per_minute_thousandths", "minimum")
 
 # The types of work that can count towards a floor.
@@ -53,11 +57,12 @@ class Terms:
         time spent with a passenger) compensates for time spent empty (35 RCNY 59D-22).
         """
         # The factor 600 (60 minutes x 10) converts thousandths per minute to basis points per hour.
-        hourly = Fraction(self.per_hour * self.share_basis_points + 600 * self.per_minute_thousandths, BASIS_POINTS)
-        per_metre = (self.per_mile_thousandths / METRES_PER_MILE + Fraction(self.per_km_thousandths, 1000)) / 1000
-        amount = hourly * (time_us // SECOND) / 3600 + per_metre * metres
+        hourly = self.per_hour * self.share_basis_points + 600 * self.per_minute_thousandths
+        per_metre = self.per_mile_thousandths * 10**6 + self.per_km_thousandths * MILLIMETRES_PER_MILE
+        amount = hourly * (time_us // SECOND) * _METRE_DIVISOR + per_metre * metres * _SECOND_DIVISOR
 
-        due = div_round_half_up(amount.numerator * BASIS_POINTS, amount.denominator * self.utilisation_basis_points)
+        divisor = _SECOND_DIVISOR * _METRE_DIVISOR * self.utilisation_basis_points
+        due = div_round_half_up(amount * BASIS_POINTS, divisor)
         return max(due, self.minimum)
 
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, tzinfo
 from functools import lru_cache
 from typing import NamedTuple
 
 from dispatcher.core.reasons import Value, build_reason, nest_reason, to_money_value
 from dispatcher.core.tariff_hours import get_hours, is_timed
-from dispatcher.core.times import duration_us
+from dispatcher.core.times import SECOND, duration_us
 from dispatcher.languages import N_
 from gig.v1 import pb
 
@@ -118,6 +118,15 @@ def choose_tariff(kind: pb.JobKind.ValueType, tariffs: Iterable[pb.Tariff], pick
         if tariff.kind == kind and is_in_hours and (is_on_day or not (tariff.weekdays or tariff.holidays)):
             return tariff.name
     return ""
+
+
+def choose_tariffs(
+    job: pb.Job, policy: pb.Policy, client_fares: Sequence[pb.Tariff], pickup_us: int, zone: tzinfo
+) -> None:
+    """Record on a job the names of its fare and pay tariffs. Any ``client_fares`` replace the policy's fares."""
+    pickup = datetime.fromtimestamp(pickup_us // SECOND, zone)
+    job.fare_tariff_name = choose_tariff(job.kind, client_fares or policy.fares, pickup)
+    job.pay_tariff_name = choose_tariff(job.kind, policy.pays, pickup)
 
 
 def get_default_kind(policy: pb.Policy) -> pb.JobKind.ValueType:

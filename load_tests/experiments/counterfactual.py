@@ -22,11 +22,11 @@ from scipy.stats import pearsonr
 from dispatcher import policy as policies
 from dispatcher.core.errors import PolicyError
 from dispatcher.log.files import read_log
-from dispatcher.market.repricing.policies import list_unevaluated
 from dispatcher.measures import Window
 from dispatcher.measures.records.window import WHOLE_LOG
 from dispatcher.measures.report import compute_reading
 from dispatcher.measures.units import Unit, format_value
+from dispatcher.policy.price_parameters import list_unevaluated
 from gig.v1 import pb
 from load_tests.experiments.calibration import (
     build_errors_table,

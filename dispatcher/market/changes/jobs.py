@@ -37,7 +37,6 @@ from dispatcher.market.job_model.stops import (
     to_stop_key,
     with_route,
 )
-from dispatcher.market.job_model.surcharges import compute_job_surcharges
 from dispatcher.market.rounds.plan_checks import Plan
 from dispatcher.market.shared.job_checks import check_job, check_stop_count
 from dispatcher.market.state.market import MarketState
@@ -60,6 +59,7 @@ from dispatcher.pricing.prices import (
     set_prices,
     sum_surge,
 )
+from dispatcher.pricing.surcharges import compute_job_surcharges
 from geo.travel.models import scalar_great_circle_m
 from geo.units import Point
 from gig.v1 import pb

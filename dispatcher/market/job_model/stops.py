@@ -14,12 +14,17 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import clear_fields, copy_message
+from dispatcher.core.stops import DROPOFF as DROPOFF
+from dispatcher.core.stops import FIRST as FIRST
+from dispatcher.core.stops import LAST as LAST
+from dispatcher.core.stops import due_pickup_us as due_pickup_us
+from dispatcher.core.stops import find_latest_attempt as find_latest_attempt
+from dispatcher.core.stops import get_dropoff as get_dropoff
+from dispatcher.core.stops import get_route as get_route
+from dispatcher.core.stops import to_point as to_point
 from dispatcher.core.times import duration_us, set_time, timestamp_us
 from gig.v1 import pb
 
-# Indexes into a list of stops.
-FIRST = 0
-LAST = -1
 # The IDs of the ordered pickup and drop-off. Other stops are numbered from 1.
 PICKUP_ID = 100
 DROPOFF_ID = 200
@@ -31,7 +36,6 @@ NEVER = 2**62
 SAME_PLACE_M = 100
 
 PICKUP = pb.STOP_PURPOSE_PICKUP
-DROPOFF = pb.STOP_PURPOSE_DROPOFF
 BETWEEN = pb.STOP_PURPOSE_BETWEEN
 SECOND_ATTEMPT = pb.STOP_PURPOSE_SECOND_ATTEMPT
 RETURN = pb.STOP_PURPOSE_RETURN
@@ -46,11 +50,6 @@ _PURPOSE_NAMES = {
 }
 
 # --- Finding stops
-
-
-def get_route(job: pb.Job) -> list[pb.JobStop]:
-    """Return the stops that have not been removed, in order. They are references into ``job``, not copies."""
-    return [stop for stop in job.stops[:] if stop.state != pb.STOP_STATE_REMOVED]
 
 
 def open_stops(job: pb.Job) -> list[pb.JobStop]:
@@ -68,38 +67,15 @@ def get_stop(job: pb.Job, stop_id: int, field: str = "stop") -> pb.JobStop:
     raise InvalidField(field, f"must be the id of a stop of job {job.job_id!r}: {ids}", "NO_SUCH_STOP")
 
 
-def find_latest_attempt(job: pb.Job, stop: pb.JobStop) -> pb.JobStop:
-    """Return the latest attempt at a stop, or the stop itself if it has not been retried."""
-    if stop.state == pb.STOP_STATE_OPEN:
-        return stop
-
-    first_id = stop.first_attempt_id or stop.stop_id
-    for attempt in reversed(get_route(job)):
-        if first_id in (attempt.stop_id, attempt.first_attempt_id):
-            return attempt
-    return stop
-
-
 def find_unretried_stops(route: Sequence[pb.JobStop]) -> list[pb.JobStop]:
     """Return the failed stops on a route that have not been retried."""
     latest = {stop.first_attempt_id or stop.stop_id: stop for stop in route}
     return [stop for stop in latest.values() if stop.state == pb.STOP_STATE_FAILED]
 
 
-def get_dropoff(job: pb.Job) -> pb.JobStop:
-    """Return the ordered drop-off, or the latest attempt at it."""
-    dropoff = next((stop for stop in job.stops if stop.purpose == DROPOFF), job.stops[LAST])
-    return find_latest_attempt(job, dropoff)
-
-
 def format_stop_name(stop: pb.JobStop | pb.PlanStop) -> str:
     """Return a human-readable name for a stop."""
     return _PURPOSE_NAMES.get(stop.purpose, f"stop {stop.stop_id}")
-
-
-def to_point(position: pb.Position) -> tuple[float, float]:
-    """Return the latitude and longitude of a position."""
-    return position.latitude, position.longitude
 
 
 def get_route_points(job: pb.Job) -> list[tuple[float, float]]:
@@ -278,18 +254,6 @@ def find_booked_time(kind: pb.JobKind.ValueType, route: Sequence[pb.JobStop]) ->
 
 def ordered_start_us(job: pb.Job) -> int:
     """Return the earliest pickup time the order allows: the start of its window, or else when the job was placed."""
-    first = job.stops[FIRST]
-    return timestamp_us(first.after if first.HasField("after") else job.place_time)
-
-
-def due_pickup_us(job: pb.Job) -> int:
-    """Return when a job is due for pickup: the time derived from its arrival, the booked time, or the order time.
-
-    The derived time is set by ``trips.fill_due_pickup`` whenever the job is priced or changed.
-    """
-    if job.due_pickup_time.seconds:
-        return max(timestamp_us(job.due_pickup_time), timestamp_us(job.place_time))
-
     first = job.stops[FIRST]
     return timestamp_us(first.after if first.HasField("after") else job.place_time)
 

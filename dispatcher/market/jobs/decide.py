@@ -33,7 +33,6 @@ from dispatcher.market.job_model.stops import (
     was_reached,
     with_route,
 )
-from dispatcher.market.job_model.surcharges import compute_job_surcharges
 from dispatcher.market.payments.evidence import JobTrail
 from dispatcher.market.payments.odometer import Odometer
 from dispatcher.market.reservations.decide import build_late_fee, end_reservation_or_offer
@@ -51,6 +50,7 @@ from dispatcher.market.travel.trips import check_length, check_price, fill_due_p
 from dispatcher.pricing import cancellation
 from dispatcher.pricing.plugins import PricingProblem, reprice
 from dispatcher.pricing.prices import price_job, prorate_fare, set_agreed_fare
+from dispatcher.pricing.surcharges import compute_job_surcharges
 from dispatcher.pricing.tariffs import NO_SURCHARGES, Surcharges, find_tariff
 from geo.positions.cells import cell_at
 from gig.v1 import pb

@@ -30,7 +30,6 @@ from dispatcher.market.job_model.stops import (
     to_point,
     with_route,
 )
-from dispatcher.market.job_model.surcharges import compute_job_surcharges
 from dispatcher.market.jobs.progress import compute_job_top_up
 from dispatcher.market.operations.assignments import (
     AGREED,
@@ -67,6 +66,7 @@ from dispatcher.pricing.prices import (
     remove_lines,
     set_prices,
 )
+from dispatcher.pricing.surcharges import compute_job_surcharges
 from geo.travel.models import scalar_great_circle_m
 from gig.v1 import pb
 

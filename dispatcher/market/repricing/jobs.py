@@ -2,21 +2,14 @@
 
 from __future__ import annotations
 
-from copy import copy
-
-from dispatcher.core.messages import copy_message
-from dispatcher.core.times import duration_us, occurred_us, timestamp_us
+from dispatcher.core.times import occurred_us
 from dispatcher.ledger import journal
-from dispatcher.market.job_model.stops import FIRST, HANDOVER, LAST, due_pickup_us, get_route
-from dispatcher.market.job_model.surcharges import compute_job_surcharges
+from dispatcher.market.job_model.stops import FIRST, HANDOVER, LAST, get_route
 from dispatcher.market.jobs.progress import compute_job_top_up, fill_waiting
 from dispatcher.market.state.market import MarketState
 from dispatcher.pricing import prices
-from dispatcher.pricing.tariffs import NO_SURCHARGES, div_round_half_up, to_rates
+from dispatcher.pricing.repricing import PricingContext, find_tariff_time_us, reprice_job
 from gig.v1 import pb
-
-# Lines that are not derived from the trip. Waiting is repriced stop by stop, while the rest keep their amounts.
-CARRIED_LINES = frozenset({prices.WAITING, prices.CARRIED_OVER, prices.MOVED_PICKUP, prices.CALLED_OFF})
 
 StopEnd = pb.JobPickedUp | pb.StopReported | pb.JobCompleted
 
@@ -32,7 +25,7 @@ def reprice_waiting(state: MarketState, body: StopEnd, now_us: int) -> None:
     if isinstance(body, pb.StopReported):
         rank = [stop.stop_id for stop in route].index(body.stop)
 
-    _choose_tariffs(state, job)
+    state.choose_tariffs(job, find_tariff_time_us(job, state.policy))
     body.ClearField("fare_waiting")
     body.ClearField("pay_waiting")
     fill_waiting(body, state, job, route[rank], state.visits[job.job_id][rank], occurred_us(body, now_us))
@@ -56,20 +49,9 @@ def reprice_completion(
     if interrupted and interrupted.advance_minor_units:
         return pb.KEPT_REASON_ADJUSTMENT
 
-    logged_state = copy(state)
-    logged_state.policy = logged_policy
-    before = _price_trip(logged_state, job)
-    after = _price_trip(state, job)
-    if before is None or after is None or not _reproduces(before, job):
+    after = reprice_job(job, logged_policy, state.policy, _build_context(state, job))
+    if after is None:
         return pb.KEPT_REASON_NO_TARIFF
-
-    if any(line.kind == prices.METER for line in job.fare.lines):
-        # Assume that the taximeter would change in proportion to the tariff.
-        meter = job.fare.total.minor_units
-        estimate = before.fare.total.minor_units
-        prices.set_final_fare(
-            after, div_round_half_up(meter * after.fare.total.minor_units, estimate) if estimate else meter
-        )
 
     reprice_waiting(state, body, now_us)
     prices.add_waiting(after, body)
@@ -79,52 +61,5 @@ def reprice_completion(
     return None
 
 
-def _get_pricing_time_us(state: MarketState, job: pb.Job) -> int:
-    if job.HasField("quote_expire_time"):
-        return timestamp_us(job.quote_expire_time) - duration_us(state.policy.jobs.quote_validity)
-    return timestamp_us(job.place_time)
-
-
-def _choose_tariffs(state: MarketState, job: pb.Job) -> None:
-    due_us = due_pickup_us(job)
-    is_scheduled = due_us > timestamp_us(job.place_time)
-    state.choose_tariffs(job, due_us if is_scheduled else _get_pricing_time_us(state, job))
-
-
-def _price_trip(state: MarketState, job: pb.Job) -> pb.Job | None:
-    """Return a copy of a job priced under the state's policy, or None if the policy has no tariff for it."""
-    priced = copy_message(job)
-    _choose_tariffs(state, priced)
-    fare_tariff = state.fare_tariff(priced)
-    pay_tariff = state.pay_tariff(priced)
-    if fare_tariff is None or pay_tariff is None:
-        return None
-
-    currency = state.policy.currency_code
-    rates = to_rates(fare_tariff, currency), to_rates(pay_tariff, currency)
-    surcharges = NO_SURCHARGES
-    if any(tariff.extras for tariff in rates):
-        surcharges = compute_job_surcharges(job, rates, state.zones, _get_pricing_time_us(state, job))
-    prices.price_job(priced, *rates, state.policy, prices.get_applied_surge(job), surcharges)
-    if job.has_agreed_fare:  # a different tariff changes only the courier's share of an agreed fare
-        trip_lines = [line for line in job.fare.lines if line.kind not in CARRIED_LINES]
-        prices.set_agreed_fare(priced, sum(line.minor_units for line in trip_lines))
-
-    for price, logged_price in ((priced.fare, job.fare), (priced.pay, job.pay)):
-        for line in logged_price.lines:
-            if line.kind in CARRIED_LINES:
-                prices.append_line(price, line)
-    return priced
-
-
-def _reproduces(priced: pb.Job, job: pb.Job) -> bool:
-    """Return whether a tariff reproduces a job's logged prices. It will not if, for example, a plugin set them."""
-
-    def sum_estimate(price: pb.Price) -> int:
-        return sum(line.minor_units for line in price.lines if line.kind != prices.METER)
-
-    # An offer to an hourly courier has no pay to compare.
-    has_pay = any(line.kind not in CARRIED_LINES for line in job.pay.lines)
-    if has_pay and sum_estimate(priced.pay) != sum_estimate(job.pay):
-        return False
-    return sum_estimate(priced.fare) == sum_estimate(job.fare)
+def _build_context(state: MarketState, job: pb.Job) -> PricingContext:
+    return PricingContext(state.zones, state.time_zone, state.get_client_fares(job))

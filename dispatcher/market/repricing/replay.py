@@ -19,8 +19,8 @@ from dispatcher.market.engine.market import Market
 from dispatcher.market.payments.settlement import ENDS_STOP
 from dispatcher.market.payments.wages import drop_job_pay, find_wage, price_shift
 from dispatcher.market.repricing.jobs import reprice_completion, reprice_waiting
-from dispatcher.market.repricing.policies import list_unevaluated, with_prices
 from dispatcher.market.state.drafts import Drafts
+from dispatcher.policy.price_parameters import list_unevaluated, with_prices
 from dispatcher.pricing import floors
 from gig.v1 import pb
 

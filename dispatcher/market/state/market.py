@@ -11,14 +11,14 @@ from collections import ChainMap, deque
 from collections.abc import Collection, Sequence
 from copy import copy
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime
+from datetime import UTC
 from typing import get_type_hints
 from zoneinfo import ZoneInfo
 
 from dispatcher.core.commands import PositionUpdate
 from dispatcher.core.errors import NotFound
 from dispatcher.core.plugins import NO_PLUGINS, Plugins
-from dispatcher.core.times import SECOND, duration_us, timestamp_us
+from dispatcher.core.times import duration_us, timestamp_us
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.parameters import JobRules, build_job_rules
 from dispatcher.market.job_model.promises import build_trip, can_wait_until_us, last_chance_us
@@ -54,7 +54,7 @@ from dispatcher.market.state.zone_queue import ZoneQueues
 from dispatcher.policy.defaults import get_policy_time_zone
 from dispatcher.pricing import floors
 from dispatcher.pricing.prices import build_waiting_terms
-from dispatcher.pricing.tariffs import choose_tariff, find_tariff, to_rates
+from dispatcher.pricing.tariffs import choose_tariffs, find_tariff, to_rates
 from geo.travel.models import TravelTime
 from geo.travel.roads.model import Roads
 from geo.units import Point
@@ -234,7 +234,7 @@ class MarketState:
 
     def fare_tariff(self, job: pb.Job) -> pb.Tariff | None:
         """Return the tariff that determines a job's fare, or None if the policy has none for this kind of job."""
-        fares = self._get_client_fares(job) if job.tariff_version else ()
+        fares = self.get_client_fares(job) if job.tariff_version else ()
         return find_tariff(job.kind, fares or self.get_job_policy(job).fares, job.fare_tariff_name)
 
     def pay_tariff(self, job: pb.Job) -> pb.Tariff | None:
@@ -243,12 +243,9 @@ class MarketState:
 
     def choose_tariffs(self, job: pb.Job, pickup_us: int) -> None:
         """Select the fare and pay tariffs for a pickup at ``pickup_us``, and record them on the job being priced."""
-        policy = self.get_job_policy(job)
-        pickup = datetime.fromtimestamp(pickup_us // SECOND, self.time_zone)
-        job.fare_tariff_name = choose_tariff(job.kind, self._get_client_fares(job) or policy.fares, pickup)
-        job.pay_tariff_name = choose_tariff(job.kind, policy.pays, pickup)
+        choose_tariffs(job, self.get_job_policy(job), self.get_client_fares(job), pickup_us, self.time_zone)
 
-    def _get_client_fares(self, job: pb.Job) -> Sequence[pb.Tariff]:
+    def get_client_fares(self, job: pb.Job) -> Sequence[pb.Tariff]:
         """Return the client-specific fares used to price a job, or an empty sequence if the policy's fares apply."""
         versions = self.people.client_tariffs.get(job.client_id, ())
         return next((tariff.fares for tariff in versions if tariff.version == job.tariff_version), ())

@@ -10,8 +10,8 @@ from dispatcher.core.errors import MarketUnavailable
 from dispatcher.core.times import DAY_US, SECOND
 from dispatcher.log.store import LogStore, open_pool
 from dispatcher.market import queries
-from dispatcher.market.repricing.policies import UNEVALUATED_PAY, changes_prices, list_unevaluated
 from dispatcher.market.repricing.replay import Repricing
+from dispatcher.policy.price_parameters import UNEVALUATED_PAY, changes_prices, list_unevaluated
 from gig.v1 import pb
 from services.runtime.process import rare_collections
 from services.runtime.tasks import end_tasks

@@ -14,8 +14,8 @@ from dispatcher.core.commands import Command, CorrectShift
 from dispatcher.core.plugins import Plugin, Plugins
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, PositionDelta, queries
-from dispatcher.market.repricing.policies import changes_prices, list_unevaluated
 from dispatcher.market.repricing.replay import Repricing
+from dispatcher.policy.price_parameters import changes_prices, list_unevaluated
 from gig.v1 import pb
 from tests.sizes import costly
 from tests.support.floors import shift_floor

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from math import inf
 
+from dispatcher.core.stops import DROPOFF, FIRST, LAST, get_dropoff, get_route, to_point
 from dispatcher.core.times import timestamp_us
-from dispatcher.market.job_model.stops import DROPOFF, FIRST, LAST, get_dropoff, get_route, to_point
 from dispatcher.pricing.tariffs import URGENT, Rates, Shipment, Surcharges, build_surcharge_lines, is_urgent
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import pb

@@ -1,0 +1,51 @@
+"""Read the stops that determine a job's price. The market's other helpers are in ``market.job_model.stops``."""
+
+from __future__ import annotations
+
+from dispatcher.core.times import timestamp_us
+from gig.v1 import pb
+
+# Indexes into a list of stops.
+FIRST = 0
+LAST = -1
+DROPOFF = pb.STOP_PURPOSE_DROPOFF
+
+
+def get_route(job: pb.Job) -> list[pb.JobStop]:
+    """Return the stops that have not been removed, in order. They are references into ``job``, not copies."""
+    return [stop for stop in job.stops[:] if stop.state != pb.STOP_STATE_REMOVED]
+
+
+def find_latest_attempt(job: pb.Job, stop: pb.JobStop) -> pb.JobStop:
+    """Return the latest attempt at a stop, or the stop itself if it has not been retried."""
+    if stop.state == pb.STOP_STATE_OPEN:
+        return stop
+
+    first_id = stop.first_attempt_id or stop.stop_id
+    for attempt in reversed(get_route(job)):
+        if first_id in (attempt.stop_id, attempt.first_attempt_id):
+            return attempt
+    return stop
+
+
+def get_dropoff(job: pb.Job) -> pb.JobStop:
+    """Return the ordered drop-off, or the latest attempt at it."""
+    dropoff = next((stop for stop in job.stops if stop.purpose == DROPOFF), job.stops[LAST])
+    return find_latest_attempt(job, dropoff)
+
+
+def to_point(position: pb.Position) -> tuple[float, float]:
+    """Return the latitude and longitude of a position."""
+    return position.latitude, position.longitude
+
+
+def due_pickup_us(job: pb.Job) -> int:
+    """Return when a job is due for pickup: the time derived from its arrival, the booked time, or the order time.
+
+    The derived time is set by ``trips.fill_due_pickup`` whenever the job is priced or changed.
+    """
+    if job.due_pickup_time.seconds:
+        return max(timestamp_us(job.due_pickup_time), timestamp_us(job.place_time))
+
+    first = job.stops[FIRST]
+    return timestamp_us(first.after if first.HasField("after") else job.place_time)

@@ -1,0 +1,100 @@
+"""Price a recorded job under another policy, from its logged trip and surge multiplier.
+
+Both the policy preview and the measure of a price change use ``reprice_job``, so they cannot disagree.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import tzinfo
+from typing import NamedTuple
+
+from dispatcher.core.messages import copy_message
+from dispatcher.core.stops import due_pickup_us
+from dispatcher.core.times import duration_us, timestamp_us
+from dispatcher.pricing import prices
+from dispatcher.pricing.surcharges import compute_job_surcharges
+from dispatcher.pricing.tariffs import NO_SURCHARGES, choose_tariffs, div_round_half_up, find_tariff, to_rates
+from geo.zones.zone_set import ZoneSet
+from gig.v1 import pb
+
+# Lines that are not derived from the trip, and so keep their amounts.
+CARRIED_LINES = frozenset({prices.WAITING, prices.CARRIED_OVER, prices.MOVED_PICKUP, prices.CALLED_OFF})
+
+
+class PricingContext(NamedTuple):
+    """What a price depends on besides the job and the policy. ``client_fares`` is empty if the policy's fares apply."""
+
+    zones: ZoneSet
+    time_zone: tzinfo
+    client_fares: Sequence[pb.Tariff]
+
+
+def reprice_job(job: pb.Job, logged_policy: pb.Policy, policy: pb.Policy, context: PricingContext) -> pb.Job | None:
+    """Return a copy of a job that was priced under ``logged_policy``, with its fare and pay under ``policy``.
+
+    Returns None if a tariff is missing, or if the logged prices did not come from the tariffs, as with a plugin.
+    """
+    before = _price_trip(job, logged_policy, context)
+    after = _price_trip(job, policy, context)
+    if before is None or after is None or not _reproduces(before, job):
+        return None
+
+    if any(line.kind == prices.METER for line in job.fare.lines):
+        # Assume that the taximeter would change in proportion to the tariff.
+        meter = job.fare.total.minor_units
+        estimate = before.fare.total.minor_units
+        prices.set_final_fare(
+            after, div_round_half_up(meter * after.fare.total.minor_units, estimate) if estimate else meter
+        )
+    return after
+
+
+def find_tariff_time_us(job: pb.Job, policy: pb.Policy) -> int:
+    """Return the time that selects a job's tariffs: its booked pickup, or else when it was priced."""
+    due_us = due_pickup_us(job)
+    return due_us if due_us > timestamp_us(job.place_time) else _find_pricing_time_us(job, policy)
+
+
+def _find_pricing_time_us(job: pb.Job, policy: pb.Policy) -> int:
+    if job.HasField("quote_expire_time"):
+        return timestamp_us(job.quote_expire_time) - duration_us(policy.jobs.quote_validity)
+    return timestamp_us(job.place_time)
+
+
+def _price_trip(job: pb.Job, policy: pb.Policy, context: PricingContext) -> pb.Job | None:
+    """Return a copy of a job priced under a policy, or None if the policy has no tariff for it."""
+    priced = copy_message(job)
+    choose_tariffs(priced, policy, context.client_fares, find_tariff_time_us(job, policy), context.time_zone)
+    fare_tariff = find_tariff(job.kind, context.client_fares or policy.fares, priced.fare_tariff_name)
+    pay_tariff = find_tariff(job.kind, policy.pays, priced.pay_tariff_name)
+    if fare_tariff is None or pay_tariff is None:
+        return None
+
+    rates = to_rates(fare_tariff, policy.currency_code), to_rates(pay_tariff, policy.currency_code)
+    surcharges = NO_SURCHARGES
+    if any(tariff.extras for tariff in rates):
+        surcharges = compute_job_surcharges(job, rates, context.zones, _find_pricing_time_us(job, policy))
+    prices.price_job(priced, *rates, policy, prices.get_applied_surge(job), surcharges)
+    if job.has_agreed_fare:  # a different tariff changes only the courier's share of an agreed fare
+        trip_lines = [line for line in job.fare.lines if line.kind not in CARRIED_LINES]
+        prices.set_agreed_fare(priced, sum(line.minor_units for line in trip_lines))
+
+    for price, logged_price in ((priced.fare, job.fare), (priced.pay, job.pay)):
+        for line in logged_price.lines:
+            if line.kind in CARRIED_LINES:
+                prices.append_line(price, line)
+    return priced
+
+
+def _reproduces(priced: pb.Job, job: pb.Job) -> bool:
+    """Return whether a tariff reproduces a job's logged prices."""
+
+    def sum_estimate(price: pb.Price) -> int:
+        return sum(line.minor_units for line in price.lines if line.kind != prices.METER)
+
+    # An offer to an hourly courier has no pay to compare.
+    has_pay = any(line.kind not in CARRIED_LINES for line in job.pay.lines)
+    if has_pay and sum_estimate(priced.pay) != sum_estimate(job.pay):
+        return False
+    return sum_estimate(priced.fare) == sum_estimate(job.fare)
