@@ -150,6 +150,9 @@ class Histogram:
 
 # --- Ratios and summaries
 
+# The minimum group size for a statistic about people.
+MIN_GROUP = 10
+
 
 def ratio(part: float, whole: float) -> float | None:
     return part / whole if whole else None

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from dispatcher.measures.accumulators import MIN_GROUP
 from dispatcher.measures.catalogue.automation.contests import Contests
 from dispatcher.measures.catalogue.automation.review_work import ReviewWork
 from dispatcher.measures.declaration import Measure, Value, Values, to_named_values
-from dispatcher.measures.reading import MIN_GROUP, Reading
+from dispatcher.measures.reading import Reading
 from dispatcher.measures.recording.calendar import count_couriers_time
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.registry import CATALOGUE

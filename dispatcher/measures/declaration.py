@@ -157,6 +157,7 @@ class Period(Enum):
     WEEK = "this week"
     LOG = "since the market opened"
     RECENT = "all time, for couriers active in the last five weeks"
+    PRICES = "since the latest price change"
     NOW = "at present"
 
 
@@ -189,7 +190,9 @@ class Measure:
     def find_window(self, reading: Reading) -> Window:
         """Return the time window that this measure covers in the given reading."""
         records = reading.records
+        changes = records.price_history.list_changes(records.now_us)
         starts_us = {
+            Period.PRICES: changes[-1].since_us if changes and records.is_weekly else 0,
             Period.WEEK: records.week_start_us if records.is_weekly else 0,
             Period.NOW: reading.window.end_us,
         }

@@ -8,14 +8,12 @@ from typing import Any, TypeVar
 import numpy as np
 
 from dispatcher.core.times import HOUR_US
+from dispatcher.measures.accumulators import MIN_GROUP
 from dispatcher.measures.measures import Accumulator, Measures
-from dispatcher.measures.records.couriers import WAITING, CourierRecord, TimeSpent, Totals
+from dispatcher.measures.records.couriers import NO_WORK, WAITING, CourierRecord, TimeSpent, Totals
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.window import Window
 from geo.units import Bools, Floats
-
-# The minimum group size for a statistic about people.
-MIN_GROUP = 10
 
 Value = TypeVar("Value")
 Column = Callable[[CourierRecord, Records], float]
@@ -41,11 +39,8 @@ class CourierSlice:
         self.time = TimeSpent.add_up([TimeSpent(), *(courier.time for courier in couriers)])
 
 
-_NO_WORK = Totals()
-
-
 def _get_week_start(courier: CourierRecord, records: Records) -> Totals:
-    return courier.at_week_start if records.is_weekly else _NO_WORK
+    return courier.at_week_start if records.is_weekly else NO_WORK
 
 
 @courier_column
@@ -65,7 +60,7 @@ def _week_engaged_us(courier: CourierRecord, records: Records) -> float:
 
 @courier_column
 def _week_earned(courier: CourierRecord, records: Records) -> float:
-    return courier.earned - _get_week_start(courier, records).earned
+    return courier.sum_earnings(_get_week_start(courier, records))
 
 
 @courier_column
@@ -90,7 +85,7 @@ class Population:
         online_us: Time online since the courier's first shift, in microseconds.
         online_h: Hours online this week.
         engaged_h: Hours engaged this week, from accepting a job to completing it.
-        earned: This week's earnings in minor units, excluding tips.
+        earned: This week's earnings in minor units, including open accruals but not tips.
         costs: This week's driving costs at the policy's per-kilometre rates, in minor units.
         is_rated: Whether the courier was online this week and has been rated.
     """
@@ -141,6 +136,8 @@ class Reading:
         window: The measures' window, clipped to the time span of the log.
         time: Total courier time in that window, captured when the reading is created.
         paced_time: Total courier time for metrics, with revisions applied gradually.
+        money: The totals with their open accruals, keyed by pay line or NET_FARE, captured along with the time.
+        earlier_money: The part of ``money`` that was added for earlier work.
         population: Per-courier arrays, captured when the reading is created.
         statistics: A cache of the population statistics computed so far.
     """
@@ -153,7 +150,9 @@ class Reading:
         self.records.distances.update()
         slices = slices or [CourierSlice(self.records, self.records.couriers.values())]
         self.time = TimeSpent.add_up([self.records.work.forgotten, *(part.time for part in slices)])
-        self.paced_time = measures.paced_time.advance_to(self.time)
+        self.paced_time = measures.paced_time.advance_to(TimeSpent.add_up([self.time, self.records.work.revised]))
+        self.money = self.records.money.sum_with_accruals()
+        self.earlier_money = self.records.money.earlier.copy()
 
         self.population = Population(self.records, slices)
         self.statistics: dict[Callable[[Population], Any], Any] = {}

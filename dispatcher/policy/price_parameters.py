@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from dispatcher.core.errors import PolicyError
 from dispatcher.core.messages import copy_message
 from dispatcher.policy.defaults import fill_in
@@ -28,6 +30,9 @@ UNEVALUATED_PAY = (
     "travel.utc_hours",
     "travel.priced_vehicle",
 )
+# Prefixes of the parameters that set a job's own fare and pay, and of those that pay for time instead.
+_JOB_PRICES = ("fares", "pays", "surge")
+_TIME_PRICES = ("floors", "pay_period", "employment.hourly_wage")
 
 
 def with_prices(base: pb.Policy, proposed: pb.Policy) -> pb.Policy:
@@ -73,3 +78,17 @@ def list_unevaluated(current: pb.Policy, proposed: pb.Policy) -> list[str]:
 
     # Removing the tariff for a kind of job means that it can no longer be ordered.
     return parameters + [name for name in ("fares", "pays") if get_kinds(current, name) - get_kinds(proposed, name)]
+
+
+def classify_pay_changes(before: pb.Policy, after: pb.Policy) -> tuple[bool, list[str]]:
+    """Return whether the prices of jobs differ, and the changes to pay that repricing single jobs does not show.
+
+    Those changes are given as parameter names without row numbers. May raise PolicyError.
+    """
+    repriced = {path for path, *_ in diff_policies(before, with_prices(before, after)) if path.startswith(_JOB_PRICES)}
+    unpriced = [
+        ".".join(re.sub(r"\[.*?]", "", path).split(".")[:2])
+        for path, *_ in diff_policies(before, after)
+        if path.startswith(UNEVALUATED_PAY + _TIME_PRICES) and (path not in repriced or ".waiting_" in path)
+    ]
+    return bool(repriced), unpriced

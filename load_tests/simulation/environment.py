@@ -19,7 +19,7 @@ import numpy.typing as npt
 
 from dispatcher.market.rounds.problem import Round
 from dispatcher.measures import CATALOGUE
-from dispatcher.measures.reading import MIN_GROUP
+from dispatcher.measures.accumulators import MIN_GROUP
 from geo.units import Floats, Ints
 from load_tests.simulation.replay.outcome import Record, evaluate_measures
 from load_tests.simulation.replay.scenario import Scenario

@@ -21,6 +21,7 @@ from dispatcher.log.store import LogReader
 from dispatcher.market import Market, queries
 from dispatcher.measures import CATALOGUE, Reading
 from dispatcher.measures.catalogue.market import ClientWaits, Rounds
+from dispatcher.measures.catalogue.monetisation.price_change import compute_price_change
 from dispatcher.measures.courier_measures import compute_public_value
 from dispatcher.measures.declaration import Value
 from dispatcher.measures.records.couriers import STATES
@@ -111,7 +112,22 @@ def build_overview(moment: Moment, cell_rows: Sequence[Mapping[str, Any]]) -> di
             name: wait.mean for name, wait in (("accept", waits.accept), ("pickup", waits.pickup)) if wait.count
         },
         "measures": {measure.slug: to_json_value(compute_public_value(measure, reading)) for measure in CATALOGUE},
+        "price_change": _summarise_price_change(reading),
         "zones": zlib.crc32(queries.zones_geojson(moment.market).encode()),
+    }
+
+
+def _summarise_price_change(reading: Reading) -> dict[str, Any] | None:
+    """Describe any recent price changes. Their shares follow from the tariffs, so small markets get them too."""
+    history = reading.records.price_history
+    changes = history.list_changes(reading.records.now_us)
+    if not changes:
+        return None
+
+    return {
+        "changes": [{"time": prices.since_us / SECOND, "description": prices.description} for prices in changes],
+        "unpriced": history.list_unpriced(reading.records.now_us),
+        "values": to_json_value(compute_price_change(reading)),
     }
 
 

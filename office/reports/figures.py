@@ -14,10 +14,9 @@ from datetime import datetime
 import numpy as np
 
 from dispatcher.core.times import HOUR_US, SECOND
-from dispatcher.measures.accumulators import ratio
+from dispatcher.measures.accumulators import MIN_GROUP, ratio
 from dispatcher.measures.catalogue.monetisation.inequality import compute_gini
 from dispatcher.measures.catalogue.monetisation.take_rate import compute_take_rate
-from dispatcher.measures.reading import MIN_GROUP
 from dispatcher.measures.records.work_time import LONG_SHIFTS_H
 from dispatcher.policy.document import diff_policies
 from dispatcher.pricing.terms import get_policy_weights

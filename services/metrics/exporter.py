@@ -13,9 +13,8 @@ from prometheus_client.samples import Exemplar
 from prometheus_client.utils import floatToGoString
 
 from dispatcher.measures import METRICS, Reading, declaration
-from dispatcher.measures.accumulators import Histogram
+from dispatcher.measures.accumulators import MIN_GROUP, Histogram
 from dispatcher.measures.declaration import MetricKind
-from dispatcher.measures.reading import MIN_GROUP
 
 _CLASSES: dict[MetricKind, Any] = {
     MetricKind.COUNTER: CounterMetricFamily,

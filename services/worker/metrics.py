@@ -171,6 +171,13 @@ def _read_traffic_factors(market: ScrapedMarket) -> dict[str, float]:
 FAMILIES = (
     _Family(
         GaugeMetricFamily,
+        "gig_waiting_jobs",
+        "Queued and offered jobs, by their main reason for waiting in the last round",
+        lambda market: queries.count_wait_reasons(market.host.market, market.host.last_round.wait_reasons),
+        "waits_for",
+    ),
+    _Family(
+        GaugeMetricFamily,
         "gig_jobs_overdue",
         "Jobs that have waited over 15 min for a courier, and longer than their time windows allow",
         _single_value(lambda host: queries.count_overdue_jobs(host.market, host.clock.now())),

@@ -14,7 +14,6 @@ from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.scheduler import SimulatedPositions
 from dispatcher.market.state.positions import Phones, PositionDelta
-from dispatcher.measures import Measures
 from geo.positions.live_index import PositionUpdates
 from geo.travel.roads.model import Roads
 from geo.units import Ints, to_e7
@@ -22,6 +21,8 @@ from gig.v1 import pb
 from services.ingest.intake import PositionTrail
 from tests.support.kit import HERE, LatLng, MarketHarness, Phone
 from tests.support.logs import violations
+from tests.support.measures.ledger import check_accruals
+from tests.support.measures.open_work import replay_state
 
 SEND_EVERY_S = 60
 
@@ -107,11 +108,10 @@ class PhoneBench(MarketHarness):
         return totals.workers["bo"], -totals.accounts["client"]
 
     def check_replays(self) -> None:
-        """Assert that the log gives the same market again, and that the measures can read it."""
-        assert Market.replay(self.log).snapshot() == self.market.snapshot()
-        measures = Measures()
-        for event in self.log:
-            measures.apply(event)
+        """Assert that the log gives the same market again, and that the measures account for its money."""
+        state = replay_state(self.log)
+        assert Market(state).snapshot() == self.market.snapshot()
+        check_accruals(self.log, state)
 
     def held(self) -> int:
         return queries.held_pay(self.market, "bo")

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from dispatcher.core.events import EVENT_KINDS, Subject, build_path_reader
 from dispatcher.core.time_zones import find_period_around
 from dispatcher.core.times import DAY_US, WEEK_US
+from dispatcher.measures.recording.accruals import accrue
 from dispatcher.measures.recording.steps import count_time
 from dispatcher.measures.records.couriers import TimeSpent, Totals
 from dispatcher.measures.records.records import Records
@@ -29,12 +30,13 @@ class EndedWeek:
 
 
 def count_couriers_time(records: Records, courier_ids: Iterable[str], now_us: int) -> None:
-    """Bring the given couriers' time and distance totals up to ``now_us``."""
+    """Bring the given couriers' time, distance and accruals up to ``now_us``."""
     records.distances.update()
     for courier_id in courier_ids:
         courier = records.couriers[courier_id]
         if courier_id in records.online:
             count_time(records, courier, now_us)
+        accrue(records, courier)
         courier.metres += records.distances.collect(courier.number)
 
 
@@ -44,7 +46,10 @@ def assign_to_window(event: pb.Event, kind: str, records: Records) -> bool:
     if (is_inside and not records.outside_ids) or not kind:
         return is_inside
 
-    if job_ids := event.operator_acted.intervention.job_ids:
+    intervention = event.operator_acted.intervention
+    if intervention.kind == pb.INTERVENTION_KIND_ADJUST_PAY:
+        return _assign_adjustment(event.operator_acted, records)
+    if job_ids := intervention.job_ids:
         subject_ids = job_ids[:]
     elif EVENT_KINDS[kind].subject in (Subject.JOB, Subject.REVIEW):
         subject_ids = build_path_reader(EVENT_KINDS[kind].subject_id)(getattr(event, kind))
@@ -58,10 +63,20 @@ def assign_to_window(event: pb.Event, kind: str, records: Records) -> bool:
     return not records.outside_ids.issuperset(subject_ids)
 
 
+def _assign_adjustment(body: pb.OperatorActed, records: Records) -> bool:
+    """Return whether a pay adjustment belongs to the window. It follows the adjustment that it corrects, or its job."""
+    subject_id = body.intervention.corrected_decision_id or next(iter(body.intervention.job_ids), "")
+    is_inside = subject_id not in records.outside_ids if subject_id else records.now_us in records.window
+    if not is_inside:
+        records.outside_ids.add(body.decision_id)
+    return is_inside
+
+
 def end_week(records: Records) -> EndedWeek:
     """Close the week that ends at ``week_end_us``, start a new one for every courier, and return the closed week."""
     count_couriers_time(records, records.couriers, records.week_end_us)
 
+    records.week_adjustments.clear()
     totals = {}
     for courier_id, courier in records.couriers.items():
         totals[courier_id] = courier.this_week()
@@ -75,7 +90,7 @@ def forget_couriers(records: Records) -> None:
     absent_ids = [
         courier_id
         for courier_id, courier in records.couriers.items()
-        if courier_id not in records.online and courier.last_seen_us < cutoff_us
+        if courier_id not in records.online and courier.last_seen_us < cutoff_us and not courier.guarantees
     ]
 
     absent_times = [records.couriers.pop(courier_id).time for courier_id in absent_ids]

@@ -5,18 +5,28 @@ Job events are handled in ``jobs``. All handlers run before the accumulators.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any
 
-from dispatcher.core.times import duration_us, occurred_us, timestamp_us
+from dispatcher.core.times import MINUTE_US, duration_us, occurred_us, timestamp_us
 from dispatcher.measures.recording import jobs
+from dispatcher.measures.recording.accruals import (
+    close_guarantee,
+    count_towards_floors,
+    counting_as_earlier,
+    open_guarantees,
+)
 from dispatcher.measures.recording.calendar import count_couriers_time, find_week
+from dispatcher.measures.recording.price_changes import note_client_tariff, note_prices
 from dispatcher.measures.recording.steps import catch_up_courier, end_shift, set_break, settle, settle_time
 from dispatcher.measures.records.couriers import WAITING, CourierRecord, Totals
 from dispatcher.measures.records.distance_tracker import BUSY
+from dispatcher.measures.records.jobs import Payment
 from dispatcher.measures.records.policy_parameters import extract_policy_parameters
 from dispatcher.measures.records.records import AreaLookup, Records
 from dispatcher.measures.records.window import Window
+from dispatcher.pricing.floors import PAY_PERIOD, SHIFT
 from gig.v1 import pb
 
 Correction = pb.Intervention | pb.ShiftRevised
@@ -51,42 +61,74 @@ def record_courier_online(body: pb.CourierOnline, records: Records) -> None:
     records.distances.begin_shift(number, body.latitude_e7, body.longitude_e7)
     if courier.jobs:
         records.distances.change(number, BUSY)
+    open_guarantees(records, courier_id)
 
 
 def record_courier_break_set(body: pb.CourierBreakSet, records: Records) -> None:
     courier = catch_up_courier(records, body.courier_id)
-    set_break(records, courier, occurred_us(body, records.now_us), on_break=body.on_break)
+    with counting_as_earlier(records, courier), _keeping_paid_time(records, courier):
+        set_break(records, courier, occurred_us(body, records.now_us), on_break=body.on_break)
 
 
 def record_courier_offline(body: pb.CourierOffline, records: Records) -> None:
     courier = catch_up_courier(records, body.courier_id)
-    end_shift(records, courier, occurred_us(body, records.now_us))
+    with counting_as_earlier(records, courier):
+        with _keeping_paid_time(records, courier):
+            end_shift(records, courier, occurred_us(body, records.now_us))
+        close_guarantee(records, courier, SHIFT)
+        count_towards_floors(courier, body.courier_id, body.postings)
+
+        amount = settle_time(records, courier, body, courier.at_shift_start)
+        if courier.accrued_wages:  # reverse the accrual now that the actual wages have been posted
+            records.money.add_pay([("wages", -courier.accrued_wages)], courier)
+        courier.spread_pay(amount - courier.accrued_wages, courier.at_shift_start)
+        courier.accrued_wages = 0
+
     records.distances.end_shift(courier.number)
     courier.last_seen_us = records.now_us
     del records.online[body.courier_id]
-
-    amount = settle_time(records, courier, body, courier.at_shift_start)
-    if courier.accrued_wages:  # reverse the accrual now that the actual wages have been posted
-        records.money.add_pay([("wages", -courier.accrued_wages)], courier)
-    courier.spread_pay(amount - courier.accrued_wages, courier.at_shift_start)
-
     courier.on_break = True  # stop counting time, even if they later deliver or hand over remaining goods
     courier.waged_us = 0
-    courier.accrued_wages = 0
     courier.at_shift_start = courier.totals()
 
 
-def record_period_settled(body: pb.PeriodSettled, records: Records) -> None:
-    courier = records.couriers.get(body.courier_id)
-    if courier is None:
-        settle(records, body.postings)
-        return
+@contextmanager
+def _keeping_paid_time(records: Records, courier: CourierRecord) -> Iterator[None]:
+    """Keep the block's revisions of paid waiting time out of the metrics, which also keep the pay for that time."""
+    is_paid = courier.is_hourly or any(guarantee.accrued for guarantee in courier.guarantees.values())
+    waiting_us = courier.time.phases_us[WAITING]
+    waged_us = courier.time.waged_waiting_us
 
-    if body.courier_id in records.online:
-        catch_up_courier(records, body.courier_id)
-    amount = settle_time(records, courier, body, courier.at_period_start)
-    courier.spread_pay(amount, courier.at_period_start)
-    courier.at_period_start = courier.totals()
+    yield
+
+    if is_paid:
+        records.work.revised.phases_us[WAITING] += waiting_us - courier.time.phases_us[WAITING]
+        records.work.revised.waged_waiting_us += waged_us - courier.time.waged_waiting_us
+
+
+def record_period_settled(body: pb.PeriodSettled, records: Records) -> None:
+    courier = _catch_up_if_known(records, body.courier_id)
+    with counting_as_earlier(records, courier):
+        if courier is None:
+            settle(records, body.postings)
+            return
+
+        period = courier.guarantees.get(PAY_PERIOD)
+        shift = courier.guarantees.get(SHIFT)
+        if period and shift:
+            shift.credit_top_up(body.top_up.minor_units, period)
+        close_guarantee(records, courier, PAY_PERIOD)
+
+        amount = settle_time(records, courier, body, courier.at_period_start)
+        courier.spread_pay(amount, courier.at_period_start)
+        courier.at_period_start = courier.totals()
+        open_guarantees(records, body.courier_id)
+
+
+def _catch_up_if_known(records: Records, courier_id: str) -> CourierRecord | None:
+    if courier_id in records.online:
+        return catch_up_courier(records, courier_id)
+    return records.couriers.get(courier_id)
 
 
 def record_queue_joined(body: pb.QueueJoined, records: Records) -> None:
@@ -102,32 +144,60 @@ def record_queue_left(body: pb.QueueLeft, records: Records) -> None:
         records.couriers[body.courier_id].in_queue = False
 
 
-def record_pay_without_job(
-    body: pb.TipAdded | pb.ReviewDecided | pb.ReservationEnded,
-    records: Records,
-) -> None:
+def record_pay_without_job(body: pb.TipAdded | pb.ReservationEnded, records: Records) -> None:
     """Record a tip or compensation for a reservation."""
     settle(records, body.postings)
 
 
+# --- Corrections
+
+
 def record_operator_acted(body: pb.OperatorActed, records: Records) -> None:
-    """Record an operator's correction to a shift or to the ledger."""
+    """Record an operator's correction to a shift or to the ledger, or a client's new tariff."""
     intervention = body.intervention
+    if intervention.HasField("client_tariff"):
+        note_client_tariff(records, intervention.client_tariff)
     if intervention.HasField("shift"):
         record_shift_correction(intervention, records)
-    else:
-        settle(records, body.postings)
+        return
+
+    work_us = timestamp_us(body.work_time) or records.now_us
+    if intervention.kind == pb.INTERVENTION_KIND_ADJUST_PAY:
+        if intervention.corrected_decision_id in ("", *records.week_adjustments):
+            records.week_adjustments.append(body.decision_id)
+        else:
+            work_us = 0
+
+    _settle_late(records, body.postings, work_us, corrects_bill=body.HasField("work_time"))
+
+
+def _settle_late(
+    records: Records, postings: pb.Postings, work_us: int, job_id: str = "", *, corrects_bill: bool = False
+) -> None:
+    """Record money for work that was done at ``work_us``. A corrected bill counts towards the floors of that time."""
+    courier_id = Payment(postings).courier_id
+    courier = _catch_up_if_known(records, courier_id)
+    with counting_as_earlier(records, courier):
+        if courier is None:
+            settle(records, postings, job_id)
+            return
+
+        earned = courier.earned
+        settle(records, postings, job_id)
+        if work_us < records.week_start_us:
+            courier.at_week_start.earned += courier.earned - earned
+        if corrects_bill:
+            count_towards_floors(courier, courier_id, postings, work_us)
 
 
 def record_shift_correction(correction: Correction, records: Records) -> None:
     """Record a corrected shift's hours and wages. Online time is never reduced below the time spent on jobs."""
-    courier = records.couriers.get(correction.courier_id)
+    courier = _catch_up_if_known(records, correction.courier_id)
     change = _compute_correction(correction, records.window)
-    records.money.add_pay([("wages", change.earned)], courier)
+    with counting_as_earlier(records, courier):
+        records.money.add_pay([("wages", change.earned)], courier)
     if courier is None:
         return
-    if correction.courier_id in records.online:
-        catch_up_courier(records, correction.courier_id)
 
     past_weeks = courier.at_week_start
     this_week = courier.this_week()
@@ -177,7 +247,11 @@ def record_policy_set(body: pb.PolicySet, records: Records) -> None:
             if not records.policy.has_period_floor:  # a new floor does not apply to earlier work
                 courier.at_period_start = courier.totals()
 
+    note_prices(records, body.policy)
+    old_guarantees = records.policy.guarantees
     records.policy = extract_policy_parameters(body.policy)
+    if records.policy.guarantees != old_guarantees:
+        _change_floors(records, keeps_terms=body.keeps_terms)
     records.distances.planar = records.policy.planar
     record_milestone(body, records)
 
@@ -186,6 +260,17 @@ def record_policy_set(body: pb.PolicySet, records: Records) -> None:
     if not records.couriers:
         records.week_start_us, _ = find_week(records, records.now_us)
     records.set_next_due()
+
+
+def _change_floors(records: Records, *, keeps_terms: bool) -> None:
+    """Apply new floors to the open shifts and pay periods. What they add for the time worked so far is not current."""
+    for courier_id, courier in records.couriers.items():
+        if courier.guarantees or courier_id in records.online:
+            with counting_as_earlier(records, courier):
+                if not keeps_terms:
+                    for guarantee in courier.guarantees.values():
+                        guarantee.terms.clear()
+                open_guarantees(records, courier_id)
 
 
 def record_milestone(_body: object, records: Records) -> None:
@@ -206,10 +291,14 @@ def record_review_opened(body: pb.ReviewOpened, records: Records) -> None:
 
 
 def record_review_decided(body: pb.ReviewDecided, records: Records) -> None:
-    settle(records, body.postings)
-    review_id = body.review.review_id
-    opened_us = records.open_reviews.pop(review_id, records.now_us)
-    records.last_review = (review_id, opened_us)
+    review = body.review
+    opened_us = records.open_reviews.pop(review.review_id, records.now_us)
+    records.last_review = (review.review_id, opened_us)
+
+    work_us = records.now_us
+    if review.held_pay:  # a hold on a pay period's top-up starts just after the period has ended
+        work_us = timestamp_us(body.job.end_time) or opened_us - MINUTE_US
+    _settle_late(records, body.postings, work_us, review.job_id)
 
 
 # --- Handler table

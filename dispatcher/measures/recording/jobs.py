@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dispatcher.core.messages import value_names
 from dispatcher.core.times import SECOND, duration_us, occurred_us, released_us, timestamp_us
+from dispatcher.measures.recording.accruals import estimate_job_top_up, expect_amounts, open_guarantees
+from dispatcher.measures.recording.price_changes import compare_job, find_effect
 from dispatcher.measures.recording.steps import (
     catch_up_courier,
     end_idle_period,
@@ -14,10 +16,13 @@ from dispatcher.measures.recording.steps import (
     settle_job,
     take_from_courier,
 )
+from dispatcher.measures.records.accruals import NOTHING, JobAmounts
 from dispatcher.measures.records.couriers import AT_PICKUP, EN_ROUTE, ON_JOB, WAITING
 from dispatcher.measures.records.distance_tracker import BUSY, FREE_AT
-from dispatcher.measures.records.jobs import JOB_KINDS, OUTCOMES, LiveJob
+from dispatcher.measures.records.jobs import JOB_KINDS, OUTCOMES, LiveJob, OfferedTerms
+from dispatcher.measures.records.price_history import JobEffect
 from dispatcher.measures.records.records import Records
+from dispatcher.pricing.floors import PAY_PERIOD
 from dispatcher.pricing.prices import sum_surge
 from gig.v1 import pb
 
@@ -62,12 +67,21 @@ def _copy_trip(live_job: LiveJob, job: pb.Job, records: Records) -> None:
     live_job.promise_us = timestamp_us(job.arrival.promise_time)
     live_job.promise_probability = job.arrival.probability
 
+    if len(records.price_history.prices) > 1:
+        live_job.price_effect = find_effect(records, job)
+
+    live_job.fare = job.fare.total.minor_units
     pay = job.pay.total.minor_units
     live_job.base_pay = pay
     if job.HasField("surge"):
         live_job.base_pay = job.surge.base_pay_minor_units
         live_job.surge_fare = job.fare.total.minor_units - job.surge.base_fare_minor_units
         live_job.surge_pay = pay - live_job.base_pay
+
+
+def _split_pay(pay: pb.Price) -> JobAmounts:
+    surge = sum_surge(pay)
+    return JobAmounts(in_progress=pay.total.minor_units - surge, surge=surge)
 
 
 def record_stop_changed(body: pb.StopChanged, records: Records) -> None:
@@ -79,6 +93,12 @@ def record_stop_changed(body: pb.StopChanged, records: Records) -> None:
     # The ETAs referred to the stops before the change.
     live_job.expected_pickup_us = 0
     live_job.expected_dropoff_us = 0
+
+    if accrual := live_job.accrual:
+        times_us = [timestamp_us(stop.expected_time) for stop in body.plan if stop.job_id == body.job.job_id]
+        pay = NOTHING if records.couriers[live_job.courier_id].is_hourly else _split_pay(body.job.pay)
+        until_us = max(times_us, default=0) or accrual.until_us
+        expect_amounts(records, live_job, pay._replace(top_up=accrual.end.top_up), until_us)
 
 
 def record_job_queued(body: pb.JobQueued, records: Records) -> None:
@@ -127,13 +147,14 @@ def record_offer_made(body: pb.OfferMade, records: Records) -> None:
         job = records.jobs[offered_job.job_id]
         job.state = "picked_up" if offered_job.handed_over else "offered"
         job.offered_us = records.now_us
+        pay = _split_pay(offered_job.pay)
         if offered_job.handed_over:
             job.metres = offered_job.trip_distance_metres
-            job.base_pay = offered_job.pay.total.minor_units - sum_surge(offered_job.pay)
+            job.base_pay = pay.in_progress
 
         job.free_waiting_us = duration_us(offered_job.waiting.free)
         job.waiting_per_minute = offered_job.waiting.per_minute
-        job.offers[offer.offer_id] = pickup_metres
+        job.offers[offer.offer_id] = OfferedTerms(pickup_metres, pay, offered_job.trip_duration.seconds * SECOND)
         pickup_metres = 0
 
 
@@ -180,12 +201,19 @@ def record_offer_answered(body: pb.OfferAnswered, records: Records) -> None:
 
         job.courier_id = courier_id
         job.offer_id = offer_id
-        job.pickup_metres = job.offers[offer_id]
+        job.pickup_metres, pay, trip_us = job.offers[offer_id]
         job.offers.clear()
         job.expected_pickup_us, job.expected_dropoff_us = expected_us.get(job_id, (0, 0))
         move_job(courier, job_id, phase, now_us)
 
+        until_us = job.expected_dropoff_us or now_us + trip_us
+        if records.policy.has_job_floor and not courier.is_hourly:
+            pay = pay._replace(top_up=estimate_job_top_up(records, job, pay.pay, until_us))
+        expect_amounts(records, job, pay, until_us)
+
     courier.moved_us = now_us
+    if records.policy.has_period_floor and PAY_PERIOD not in courier.guarantees:
+        open_guarantees(records, courier_id)
 
 
 # --- Progress
@@ -217,6 +245,8 @@ def record_job_completed(body: pb.JobCompleted, records: Records) -> None:
     courier = move_to_phase(records, body.courier_id, body.job_id, WAITING, job.ended_us)
     if records.is_in_window:
         courier.jobs_done += 1
+        if job.price_effect:
+            compare_job(records, courier, job, job.price_effect, body.postings)
     if courier.phase == WAITING:
         records.distances.change(courier.number, FREE_AT, *job.dropoff)
 
@@ -225,12 +255,12 @@ def record_job_completed(body: pb.JobCompleted, records: Records) -> None:
 
 def record_job_released(body: pb.JobReleased, records: Records) -> None:
     job = records.jobs[body.job_id]
-    if body.postings.legs:
-        settle_job(records, job, body.postings)
+    settle_job(records, job, body.postings)
     take_from_courier(records, body.job_id, job, occurred_us(body, records.now_us))
 
     job.state = "queued"
     job.courier_id = ""
+    job.fare -= body.way_fare_minor_units
     job.base_pay -= body.way_pay_minor_units
     job.to_pickup_us = 0
     job.at_pickup_us = 0
@@ -243,7 +273,9 @@ def record_job_handed_over(body: pb.JobHandedOver, records: Records) -> None:
     Once the job is offered again, its distance and base pay cover only the next courier's part of the trip.
     """
     job = records.jobs[body.job_id]
-    settle_job(records, job, body.postings)
+    settle_job(records, job, body.postings, keeps_fare=True)
+    if job.price_effect:
+        job.price_effect = JobEffect(job.price_effect.versions)
     take_from_courier(records, body.job_id, job, records.now_us)
 
 

@@ -19,7 +19,14 @@ def count_leg(event: pb.Event, kind: str, records: Records) -> None:
     """Add the distance of the leg that an event ends. Call this before the event changes the courier's phase."""
     body = getattr(event, kind)
     courier = records.couriers.get(getattr(body, "courier_id", ""))
-    if courier is None or not records.is_in_window:
+    if courier is None:
+        return
+
+    if courier.guarantees:
+        for guarantee in courier.guarantees.values():
+            guarantee.metres += event.driven.metres
+            guarantee.loaded_metres += event.driven.loaded_metres
+    if not records.is_in_window:
         return
 
     if event.HasField("driven"):

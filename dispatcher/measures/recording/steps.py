@@ -3,7 +3,17 @@
 from __future__ import annotations
 
 from dispatcher.core.times import HOUR_US, SECOND
-from dispatcher.measures.records.couriers import AT_PICKUP, EN_ROUTE, WAITING, CourierRecord, Totals
+from dispatcher.measures.recording.accruals import count_towards_floors, set_accrued
+from dispatcher.measures.records.accruals import NOTHING, JobAmounts
+from dispatcher.measures.records.couriers import (
+    AT_PICKUP,
+    EN_ROUTE,
+    ON_JOB,
+    WAITING,
+    CourierRecord,
+    Totals,
+    compute_time_share,
+)
 from dispatcher.measures.records.distance_tracker import FREE
 from dispatcher.measures.records.jobs import LiveJob, Payment
 from dispatcher.measures.records.records import Records
@@ -30,6 +40,13 @@ def _add_time(records: Records, courier: CourierRecord, from_us: int, until_us: 
 
     phase = courier.phase
     whole_us = sign * (until_us - from_us)
+    if courier.guarantees:
+        for guarantee in courier.guarantees.values():
+            counted_us = sign * max(until_us - max(from_us, guarantee.start_us), 0)
+            guarantee.online_us += counted_us
+            guarantee.engaged_us += 0 if phase == WAITING else counted_us
+            guarantee.on_job_us += counted_us if phase == ON_JOB else 0
+
     if not records.is_weekly:
         from_us, until_us = records.window.clip(from_us, until_us)
     records.work.add_by_hour(phase, from_us, until_us, sign, records.policy.time_zone)
@@ -194,20 +211,29 @@ def take_from_courier(records: Records, job_id: str, job: LiveJob, at_us: int) -
             courier.time.unpaid_driving_us += job.to_pickup_us
 
 
-def settle(records: Records, postings: pb.Postings) -> Payment:
-    """Total an event's postings and return the result, adding it to the records if the event is in the window."""
+def settle(records: Records, postings: pb.Postings, job_id: str = "") -> Payment:
+    """Total an event's postings and return the result, adding it to the records if it belongs to the window.
+
+    It belongs to the window of the job ``job_id``, if that is given, and otherwise to the window of the event.
+    """
     payment = Payment(postings)
-    if records.is_in_window:
+    if (job_id not in records.outside_ids) if job_id else records.is_in_window:
         records.money.add(payment, records.couriers.get(payment.courier_id))
     return payment
 
 
-def settle_job(records: Records, job: LiveJob, postings: pb.Postings) -> None:
+def settle_job(records: Records, job: LiveJob, postings: pb.Postings, *, keeps_fare: bool = False) -> None:
+    """Replace a job's accruals with its postings. With ``keeps_fare``, the fare stays accrued for the next courier."""
+    amounts = job.accrual.compute_amounts(records.now_us) if keeps_fare and job.accrual else NOTHING
+    job.accrual = None
+    set_accrued(records, job, JobAmounts(net_fare=amounts.net_fare) if records.is_in_window else NOTHING)
+
     payment = settle(records, postings)
     job.net_fare = payment.fare - payment.tax
     job.pay += payment.pay  # some of it may already have been paid at a handover
 
     if courier := records.couriers.get(payment.courier_id):
+        count_towards_floors(courier, payment.courier_id, postings)
         if records.is_in_window:
             courier.job_pay += payment.pay
         else:
@@ -222,33 +248,13 @@ def settle_time(
     if not work.outside_us:
         share = 1.0 if work.online_us or records.is_in_window else 0.0
     elif body.top_up.minor_units:
-        share = _compute_top_up_share(body.top_up, work)
+        share = work.compute_top_up_share(body.top_up.minor_units, only_jobs=counts_only_jobs(body.top_up.why))
     else:
-        share = _compute_time_share(work.online_us, work.outside_us)
+        share = compute_time_share(work.online_us, work.outside_us)
 
     lines = [(line, round(amount * share)) for line, amount in Payment(body.postings).lines]
     records.money.add_pay(lines, courier)
     return sum(amount for _, amount in lines)
-
-
-def _compute_top_up_share(top_up: pb.PriceLine, work: Totals) -> float:
-    """Return the fraction of a top-up needed to bring the work inside the window up to the pay floor.
-
-    If it were split by time alone, the top-up for idle hours after a trace ends would inflate pay in the busy hours.
-    """
-    if counts_only_jobs(top_up.why):
-        time_share = _compute_time_share(work.engaged_us, work.outside_engaged_us)
-    else:
-        time_share = _compute_time_share(work.online_us, work.outside_us)
-
-    guaranteed = work.job_pay + work.outside_job_pay + top_up.minor_units
-    shortfall = guaranteed * time_share - work.job_pay
-    return min(max(shortfall / top_up.minor_units, 0.0), 1.0)
-
-
-def _compute_time_share(inside_us: int, outside_us: int) -> float:
-    # A late report can subtract time from before the last settlement, so either value can be negative.
-    return inside_us / (inside_us + max(outside_us, 0)) if inside_us > 0 else 0.0
 
 
 def end_job(records: Records, job_id: str, state: str) -> None:

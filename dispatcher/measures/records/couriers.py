@@ -7,7 +7,10 @@ from dataclasses import dataclass, field, replace
 from math import floor, sqrt
 
 from dispatcher.core.times import SECOND
+from dispatcher.measures.records.accruals import Guarantee
 from dispatcher.measures.records.policy_parameters import PolicyParameters
+from dispatcher.measures.records.price_history import Comparison
+from dispatcher.pricing.floors import SHIFT
 from ratings.book import compute_margin
 
 # The phases of a courier's online time, based on the New York Taxi and Limousine Commission's pay rules.
@@ -141,6 +144,10 @@ class TimeSpent:
     def online_us(self) -> int:
         return sum(self.phases_us)
 
+    def sum_time(self) -> tuple[int, int]:
+        """Return the online time and the engaged time."""
+        return self.online_us, self.online_us - self.phases_us[WAITING]
+
     def unpaid_s(self) -> dict[str, float]:
         """Return the online time that is not covered by any pay line, in seconds, keyed by cause."""
         return {
@@ -171,7 +178,7 @@ class Totals:
     """Running totals of a courier's work. Times are in microseconds, and amounts are in minor units excluding tips.
 
     ``job_pay`` is the part of ``earned`` that came from jobs. The ``outside_*`` fields track the online time, engaged
-    time and job pay that fall outside the window.
+    time and job pay that fall outside the window. ``accrued_job_pay`` is for jobs in progress, and not in ``earned``.
     """
 
     online_us: int = 0
@@ -182,12 +189,37 @@ class Totals:
     outside_us: int = 0
     outside_engaged_us: int = 0
     outside_job_pay: int = 0
+    accrued_job_pay: int = 0
 
     def add(self, work: Totals) -> None:
         """Add the online time, engaged time and earnings from ``work`` to these totals."""
         self.online_us += work.online_us
         self.engaged_us += work.engaged_us
         self.earned += work.earned
+
+    def compute_top_up_share(self, top_up: int, *, only_jobs: bool) -> float:
+        """Return the fraction of a top-up needed to bring the work inside the window up to the pay floor.
+
+        If it were split by time alone, the top-up for idle hours after a trace ends would inflate pay in the busy
+        hours. ``only_jobs`` means that the floor excludes the time spent waiting for jobs.
+        """
+        if only_jobs:
+            time_share = compute_time_share(self.engaged_us, self.outside_engaged_us)
+        else:
+            time_share = compute_time_share(self.online_us, self.outside_us)
+
+        guaranteed = self.job_pay + self.outside_job_pay + top_up
+        shortfall = guaranteed * time_share - self.job_pay
+        return min(max(shortfall / top_up, 0.0), 1.0)
+
+
+NO_WORK = Totals()
+
+
+def compute_time_share(inside_us: int, outside_us: int) -> float:
+    """Return the share of some time that is inside the window."""
+    # A late report can subtract time from before the last settlement, so either value can be negative.
+    return inside_us / (inside_us + max(outside_us, 0)) if inside_us > 0 else 0.0
 
 
 @dataclass(slots=True, kw_only=True)
@@ -216,6 +248,9 @@ class CourierRecord:
     hourly_wage: int = 0
     waged_us: int = 0
     accrued_wages: int = 0
+    # What the jobs in progress have earned so far, and the open floors, keyed by SettledBy. See recording.accruals.
+    accrued_job_pay: int = 0
+    guarantees: dict[int, Guarantee] = field(default_factory=dict)
 
     time: TimeSpent = field(default_factory=TimeSpent)
     # Time added by shift corrections. It counts towards hourly earnings, but is not assigned to a phase.
@@ -240,6 +275,9 @@ class CourierRecord:
     at_policy_start: Totals = field(default_factory=Totals)
     # The work done while the previous policy was in force.
     under_last_policy: Totals = field(default_factory=Totals)
+    # The effect of price changes on the courier's jobs, and their online and engaged time at the latest change.
+    price_change: Comparison | None = None
+    time_at_price_change: tuple[int, int] = (0, 0)
     # Totals as of the last shift settlement and the last pay period settlement.
     at_shift_start: Totals = field(default_factory=Totals)
     at_period_start: Totals = field(default_factory=Totals)
@@ -260,6 +298,7 @@ class CourierRecord:
             outside_us=self.outside_us,
             outside_engaged_us=self.outside_engaged_us,
             outside_job_pay=self.outside_job_pay,
+            accrued_job_pay=self.accrued_job_pay,
         )
 
     def totals_since(self, earlier: Totals) -> Totals:
@@ -274,7 +313,27 @@ class CourierRecord:
             outside_us=totals.outside_us - earlier.outside_us,
             outside_engaged_us=totals.outside_engaged_us - earlier.outside_engaged_us,
             outside_job_pay=totals.outside_job_pay - earlier.outside_job_pay,
+            accrued_job_pay=totals.accrued_job_pay - earlier.accrued_job_pay,
         )
+
+    def get_start(self, settled: int) -> Totals:
+        """Return the totals at the start of the shift or pay period, depending on the SettledBy value."""
+        return self.at_shift_start if settled == SHIFT else self.at_period_start
+
+    def sum_earnings(self, since: Totals) -> int:
+        """Return the earnings for the work since the given totals were taken, including the open accruals."""
+        earned = self.earned + self.accrued_job_pay - since.earned - since.accrued_job_pay
+        for settled, guarantee in self.guarantees.items():
+            if guarantee.accrued:
+                start = self.get_start(settled)
+                earned += guarantee.accrued - self._compute_part(
+                    guarantee.accrued, start, since.online_us - start.online_us
+                )
+        return earned
+
+    def sum_work(self, since: Totals) -> Totals:
+        """Return ``totals_since`` with the open accruals in ``earned``, as a figure per hour needs it."""
+        return replace(self.totals_since(since), earned=self.sum_earnings(since))
 
     def under_both_policies(self) -> tuple[Totals, Totals]:
         """Return the work done under the previous policy and under the current one."""
@@ -285,17 +344,17 @@ class CourierRecord:
 
         ``amount`` is in minor units. Without this, a top-up for a past week or policy would inflate current pay.
         """
-        covered_us = self.totals_since(start).online_us
-        if covered_us <= 0:
-            return
-
-        def compute_part(online_us: int) -> int:
-            return amount * min(max(online_us, 0), covered_us) // covered_us
-
+        before_week_us = self.at_week_start.online_us - start.online_us
         before_policy_us = self.at_policy_start.online_us - start.online_us
-        self.at_week_start.earned += compute_part(self.at_week_start.online_us - start.online_us)
-        self.at_policy_start.earned += compute_part(before_policy_us)
-        self.under_last_policy.earned += compute_part(min(before_policy_us, self.under_last_policy.online_us))
+        last_policy_us = min(before_policy_us, self.under_last_policy.online_us)
+        self.at_week_start.earned += self._compute_part(amount, start, before_week_us)
+        self.at_policy_start.earned += self._compute_part(amount, start, before_policy_us)
+        self.under_last_policy.earned += self._compute_part(amount, start, last_policy_us)
+
+    def _compute_part(self, amount: int, start: Totals, part_us: int) -> int:
+        """Return how much of a payment for the online time since ``start`` pays for ``part_us`` of that time."""
+        covered_us = self.time.online_us + self.corrected_us - start.online_us
+        return amount * min(max(part_us, 0), covered_us) // covered_us if covered_us > 0 else 0
 
     def this_week(self) -> Totals:
-        return self.totals_since(self.at_week_start)
+        return self.sum_work(self.at_week_start)

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from dispatcher.core.messages import value_names
 from dispatcher.core.times import SECOND
+from dispatcher.measures.records.accruals import NET_FARE, NOTHING, JobAccrual, JobAmounts
 from dispatcher.measures.records.couriers import CourierRecord
+from dispatcher.measures.records.price_history import JobEffect
 from gig.v1 import pb
 
 OUTCOMES = value_names(pb.OfferOutcome)
@@ -24,6 +28,14 @@ COURIER = pb.ACCOUNT_COURIER
 TAX = pb.ACCOUNT_TAX
 
 
+class OfferedTerms(NamedTuple):
+    """An offer's terms for one job. The pickup distance is 0 unless this is the offer's first job."""
+
+    pickup_metres: int
+    pay: JobAmounts
+    trip_us: int
+
+
 @dataclass(slots=True, kw_only=True)
 class LiveJob:
     """The record of an active job, in minor units, microseconds, degrees and metres. Timestamps are in Unix time.
@@ -32,11 +44,12 @@ class LiveJob:
         due_us: When the client's wait starts: the order time or the due pickup time, whichever is later.
         area: The pickup's zone class or grid cell.
         pickup_metres: The distance to the pickup in the accepted offer.
+        fare: The fare, including tax.
         base_pay: The pay before surge.
         surge_fare: The amount that surge adds to the fare.
         surge_pay: The amount that surge adds to the pay.
         offer_id: The accepted offer's ID.
-        offers: Maps each open offer's ID to its pickup distance, which is 0 unless this is the offer's first job.
+        offers: Maps each open offer's ID to its terms.
         free_waiting_us: The offer's free wait time; 0 if waiting is unpaid.
         waiting_per_minute: The offer's waiting rate; 0 if waiting is unpaid.
         has_ready_estimate: Whether the market estimated the ready time, in which case there is no free wait time.
@@ -48,6 +61,9 @@ class LiveJob:
         at_pickup_us: The time the courier spent waiting at the pickup.
         unpaid_waiting_us: How much of that wait has been counted as unpaid.
         on_job_us: The time spent on the job after pickup. If a courier has several jobs, only one accrues time.
+        accrual: How the pay and the fare accrue, while a courier has the job.
+        accrued: How much of them is in ``MoneyTotals.accrued``.
+        price_effect: What recent price changes do to the job, if it was priced after any.
     """
 
     kind: int
@@ -58,12 +74,13 @@ class LiveJob:
     pickup_metres: int = 0
     pickup: tuple[float, float] = (0.0, 0.0)
     dropoff: tuple[float, float] = (0.0, 0.0)
+    fare: int = 0
     base_pay: int = 0
     surge_fare: int = 0
     surge_pay: int = 0
     offer_id: str = ""
     offered_us: int = 0
-    offers: dict[str, int] = field(default_factory=dict)
+    offers: dict[str, OfferedTerms] = field(default_factory=dict)
     courier_id: str = ""
     free_waiting_us: int = 0
     waiting_per_minute: int = 0
@@ -78,6 +95,9 @@ class LiveJob:
     unpaid_waiting_us: int = 0
     on_job_us: int = 0
     picked_up_us: int = 0
+    accrual: JobAccrual | None = None
+    accrued: JobAmounts = NOTHING
+    price_effect: JobEffect | None = None
     # Set when the job ends. The fare excludes tax, and the pay excludes tips.
     ended_us: int = 0
     net_fare: int = 0
@@ -149,11 +169,15 @@ class MoneyTotals:
         fares: The amount charged to clients, including tax and net of refunds. Tips and expenses are excluded.
         net_fares: The same amount, excluding tax.
         pay: Courier earnings, keyed by pay line. Wages are counted as they accrue.
+        accrued: The other open accruals, keyed by pay line or NET_FARE. See ``recording.accruals``.
+        earlier: The money that was added for earlier work, with the same keys.
     """
 
     fares: int = 0
     net_fares: int = 0
     pay: Counter[str] = field(default_factory=Counter)
+    accrued: dict[str, int] = field(default_factory=NOTHING._asdict)
+    earlier: Counter[str] = field(default_factory=Counter)
 
     def add(self, payment: Payment, courier: CourierRecord | None) -> None:
         self.fares += payment.fare
@@ -169,4 +193,16 @@ class MoneyTotals:
                 courier.earned += 0 if line == "tip" else amount
 
     def pay_without_tips(self) -> int:
-        return sum(amount for line, amount in self.pay.items() if line != "tip")
+        return sum_earnings(self.pay)
+
+    def sum_with_accruals(self) -> Counter[str]:
+        """Return the totals including the open accruals, keyed by pay line or NET_FARE."""
+        totals = Counter(self.accrued)
+        totals.update(self.pay)
+        totals[NET_FARE] += self.net_fares
+        return totals
+
+
+def sum_earnings(totals: Mapping[str, int]) -> int:
+    """Return the pay without tips, from totals that are keyed by pay line or NET_FARE."""
+    return sum(amount for line, amount in totals.items() if line not in ("tip", NET_FARE))

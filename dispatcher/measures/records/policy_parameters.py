@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import Annotated
 from zoneinfo import ZoneInfo
+
+from pydantic import PlainSerializer, PlainValidator
 
 from dispatcher.core.time_zones import to_local_day
 from dispatcher.core.times import HOUR_US
@@ -13,6 +16,13 @@ from gig.v1 import pb
 
 REVIEW = pb.STANDING_LEVEL_UNDER_REVIEW
 
+# Snapshots store a policy as hexadecimal text.
+StoredPolicy = Annotated[
+    pb.Policy,
+    PlainValidator(lambda text: pb.Policy.FromString(bytes.fromhex(text))),
+    PlainSerializer(lambda policy: policy.SerializeToString(deterministic=True).hex()),
+]
+
 
 @dataclass(slots=True, kw_only=True)
 class PolicyParameters:
@@ -20,6 +30,8 @@ class PolicyParameters:
 
     Attributes:
         hourly_floors: Hourly pay floors in minor units, keyed by start date (ISO 8601, or empty if there is none).
+        guarantees: A policy with only the pay floors and the pay period.
+        period_counts_waiting: Whether a pay period's floor covers the time spent waiting for jobs.
         costs_per_km: Driving costs in minor units, keyed by vehicle type.
         thresholds: The score thresholds of the standing rules, in ascending order.
         review_threshold: The highest threshold that triggers a review or, if none does, the highest overall.
@@ -31,7 +43,12 @@ class PolicyParameters:
     version: int = 0
     currency: str = ""
     hourly_floors: dict[str, int] = field(default_factory=dict)
+    guarantees: StoredPolicy = field(default_factory=pb.Policy)
+    has_job_floor: bool = False
+    has_shift_floor: bool = False
     has_period_floor: bool = False
+    period_counts_waiting: bool = False
+    tax_basis_points: int = 0
     costs_per_km: dict[int, float] = field(default_factory=dict)
     thresholds: list[float] = field(default_factory=list)
     review_threshold: float | None = None
@@ -71,12 +88,18 @@ def extract_policy_parameters(policy: pb.Policy) -> PolicyParameters:
     score_rules = [rule for rule in policy.standing.rules if rule.cause == pb.STANDING_CAUSE_SCORE_BELOW]
     review_rules = [rule for rule in score_rules if rule.level == REVIEW] or score_rules
     review_rule = max(review_rules, key=lambda rule: rule.threshold, default=None)
+    period_floors = floors.list_floors_settled_by(floors.PAY_PERIOD, policy)
 
     return PolicyParameters(
         version=policy.version,
         currency=policy.currency_code,
         hourly_floors=_compute_hourly_floors(policy),
-        has_period_floor=bool(floors.list_floors_settled_by(floors.PAY_PERIOD, policy)),
+        guarantees=pb.Policy(floors=policy.floors, pay_period=policy.pay_period),
+        has_job_floor=bool(floors.list_floors_settled_by(floors.JOB, policy)),
+        has_shift_floor=bool(floors.list_floors_settled_by(floors.SHIFT, policy)),
+        has_period_floor=bool(period_floors),
+        period_counts_waiting=any(floor.counts in floors.TIME_ONLINE for floor in period_floors),
+        tax_basis_points=policy.tax_basis_points,
         costs_per_km={vehicle: row.per_km_thousandths / 1000 for vehicle, row in by_vehicle(policy.work.costs).items()},
         thresholds=sorted(rule.threshold for rule in score_rules),
         review_threshold=review_rule.threshold if review_rule else None,

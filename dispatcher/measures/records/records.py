@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Annotated
 
 from pydantic import PlainSerializer, PlainValidator
@@ -13,6 +14,7 @@ from dispatcher.measures.records.couriers import STATES, Corrections, CourierRec
 from dispatcher.measures.records.distance_tracker import DistanceTracker
 from dispatcher.measures.records.jobs import LiveJob, MoneyTotals, Offers
 from dispatcher.measures.records.policy_parameters import PolicyParameters
+from dispatcher.measures.records.price_history import PriceHistory
 from dispatcher.measures.records.window import WHOLE_LOG, Window
 from dispatcher.measures.records.work_time import WorkTime
 from geo.positions.cells import AREA_RESOLUTION, cell_at, cell_centre
@@ -29,9 +31,13 @@ class AreaLookup:
     """Maps a position to its zone class, falling back to its grid cell. ``geojson`` defines the market's zones."""
 
     def __init__(self, geojson: str = "") -> None:
-        self.geojson = geojson if '"class"' in geojson else ""
-        self._zones = zones_from_log(self.geojson) if self.geojson else ZoneSet()
+        self.geojson = geojson
+        self._has_classes = '"class"' in geojson
         self._classes: dict[int, str] = {}
+
+    @cached_property
+    def zones(self) -> ZoneSet:
+        return zones_from_log(self.geojson)
 
     def _find_cell(self, latitude: float, longitude: float, planar: bool) -> str:
         if planar:
@@ -39,13 +45,13 @@ class AreaLookup:
         return str(cell_at(latitude, longitude, AREA_RESOLUTION))
 
     def find_area(self, latitude: float, longitude: float, planar: bool) -> str:
-        if not self._zones.zones or planar:
+        if not self._has_classes or planar:
             return self._find_cell(latitude, longitude, planar)
 
         fine_cell = cell_at(latitude, longitude, FINE_RESOLUTION)
         zone_class = self._classes.get(fine_cell)
         if zone_class is None:
-            zone_class = self._zones.find_class(*cell_centre(fine_cell))
+            zone_class = self.zones.find_class(*cell_centre(fine_cell))
             self._classes[fine_cell] = zone_class
 
         return zone_class or self._find_cell(latitude, longitude, planar)
@@ -79,13 +85,14 @@ class Records:
         window: The time window that the totals cover.
         is_weekly: Whether earnings cover only the current week, as on a server. If so, the window is the whole log.
         is_in_window: Whether the current event belongs to the window.
-        outside_ids: The IDs of jobs and reviews that started outside the window.
+        outside_ids: The IDs of jobs, reviews and pay adjustments that started outside the window.
         events_outside: The number of events that do not belong to the window.
         opened_us: The time of the first event.
         next_due_us: When the week ends or the next reminder is due, whichever comes first.
         ended: The IDs of the jobs ended by the current event. Their records are deleted once it has been handled.
         couriers: The records of couriers who have been online in the last five weeks.
         online: Maps each online courier's ID to the start of their shift.
+        week_adjustments: The decision IDs of this week's pay adjustments.
         open_reviews: Maps each open review's ID to the time it was opened.
         last_review: The ID and opening time of the most recently decided review.
         reminders: The pending reminders of each kind, in chronological order.
@@ -115,9 +122,11 @@ class Records:
     work: WorkTime = field(default_factory=WorkTime)
     offers: Offers = field(default_factory=Offers)
     money: MoneyTotals = field(default_factory=MoneyTotals)
+    price_history: PriceHistory = field(default_factory=PriceHistory)
     distances: DistanceTracker = field(default_factory=DistanceTracker)
     areas: StoredAreaLookup = field(default_factory=AreaLookup)
     corrections: Corrections = field(default_factory=Corrections)
+    week_adjustments: list[str] = field(default_factory=list)
     open_reviews: dict[str, int] = field(default_factory=dict)
     last_review: tuple[str, int] = ("", 0)
     reminders: dict[str, deque[Reminder]] = field(default_factory=dict)
@@ -166,6 +175,10 @@ class Records:
         """Replace an erased person's ID with their pseudonym, preserving the order of all entries."""
         self.couriers = {pseudonym if key == person_id else key: record for key, record in self.couriers.items()}
         self.online = {pseudonym if key == person_id else key: since for key, since in self.online.items()}
+
+        client_fares = self.price_history.client_fares
+        if person_id in client_fares:
+            client_fares[pseudonym] = client_fares.pop(person_id)
 
         for job in self.jobs.values():
             if job.courier_id == person_id:

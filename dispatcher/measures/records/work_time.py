@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 from dispatcher.core.time_zones import hour_end_us, hour_of_day
 from dispatcher.core.times import HOUR_US
 from dispatcher.measures.accumulators import Histogram
-from dispatcher.measures.records.couriers import TimeSpent
+from dispatcher.measures.records.couriers import WAITING, TimeSpent
 
 HOURS_PER_DAY = 24
 LONG_SHIFTS_H = (8, 10, 12)
@@ -31,6 +31,8 @@ class WorkTime:
 
     Attributes:
         forgotten: The total time of couriers whose records have been deleted.
+        revised: Paid waiting time that late reports have removed from shifts, less any that they have added. The
+            metrics keep it, along with its pay, because the change is money for earlier work.
         by_hour_us: Time by local hour of day and phase, indexed by ``hour * 4 + phase``. It is clipped to the window,
             even in the middle of a job.
         metres: The distance driven on jobs, indexed by phase.
@@ -39,6 +41,7 @@ class WorkTime:
     """
 
     forgotten: TimeSpent = field(default_factory=TimeSpent)
+    revised: TimeSpent = field(default_factory=TimeSpent)
     by_hour_us: list[int] = field(default_factory=lambda: [0] * 4 * HOURS_PER_DAY)
     metres: list[float] = field(default_factory=lambda: [0.0, 0.0, 0.0, 0.0])
     idle_periods: Histogram = field(default_factory=Histogram)
@@ -50,6 +53,11 @@ class WorkTime:
             hour, end_us = _find_hour(from_us // QUARTER_US, time_zone)
             self.by_hour_us[hour * 4 + phase] += sign * (min(end_us, until_us) - from_us)
             from_us = end_us
+
+    def sum_time(self) -> tuple[int, int]:
+        """Return the online time and the engaged time in the window, as far as they have been counted."""
+        online_us = sum(self.by_hour_us)
+        return online_us, online_us - sum(self.by_hour_us[WAITING::4])
 
     def add_shift(self, shift_us: int) -> None:
         for hours in LONG_SHIFTS_H:

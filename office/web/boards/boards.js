@@ -2,6 +2,7 @@
 // else, including operators without Prometheus, sees the measures' current values in the same layout.
 import { describeAudit } from "/assets/boards/audit.js";
 import { assignColours, createPanel } from "/assets/boards/panels.js";
+import { describePriceChange } from "/assets/boards/price_change.js";
 import { openMeasures } from "/assets/boards/values.js";
 import { hasDemoEnded, MARKET, marketInAddress, readResponse, unreachableError } from "/assets/shared/calls.js";
 import { removeCharts } from "/assets/shared/charts.js";
@@ -54,6 +55,7 @@ class Boards {
   curves = null;
   /** The description of each policy version that changed it. */
   policyNotes = {};
+  priceChange = el("article", { class: "card price-change", hidden: true });
   rows = [];
   request = new AbortController();
   timer = 0;
@@ -92,8 +94,12 @@ class Boards {
     document.addEventListener("visibilitychange", () => this.refresh());
   }
 
-  /** Update the page with the current measure values, keyed by slug, and the audit result. */
-  showValues(values, audit, policyNotes = {}) {
+  /** Update the page with the current measure values, keyed by slug, and the other parts of the overview. */
+  showValues(values, { audit, policy_notes: policyNotes = {}, price_change: priceChange }) {
+    const content = el("div", {}, ...(priceChange ? describePriceChange(priceChange) : []));
+    this.priceChange.hidden = !priceChange;
+    if (content.textContent !== this.priceChange.textContent) this.priceChange.replaceChildren(...content.children);
+
     this.policyNotes = policyNotes;
     this.values = values;
     this.audit = audit;
@@ -127,7 +133,9 @@ class Boards {
 
   createRow({ question, panels: declared, measures: slugs, audit_tiles: tiles }) {
     const title = pgettext("board", question);
-    const panels = declared.map((panel) => createPanel(panel, this.measures));
+    const isPriceChange = ({ kind }) => kind === "price_change";
+    const banner = declared.some(isPriceChange) && this.priceChange;
+    const panels = declared.filter((panel) => !isPriceChange(panel)).map((panel) => createPanel(panel, this.measures));
     const line = (name) =>
       el("div", { class: name }, ...panels.filter((panel) => panel.line === name).map(({ element }) => element));
 
@@ -138,7 +146,7 @@ class Boards {
     const month = this.seesCurves && el("a", { href }, gettext("View monthly figures"));
     const why = gettext("Some figures are hidden until there’s data for at least ten couriers.");
     const withheld = el("p", { class: "quiet withheld", hidden: true }, why, " ", month);
-    const element = el("section", {}, heading, withheld, line("tiles"), line("plots"));
+    const element = el("section", {}, heading, banner, withheld, line("tiles"), line("plots"));
     return { element, heading, withheld, panels, more, tiles };
   }
 

@@ -124,7 +124,7 @@ let starting = null;
 export function showMeasures(overview, { seesPeople, seesCurves }) {
   starting ??= startBoards($("boards"), seesCurves);
   const values = { ...overview.measures, state: readState(overview) };
-  starting.then((boards) => boards.showValues(values, overview.audit, overview.policy_notes));
+  starting.then((boards) => boards.showValues(values, overview));
   showRound(overview.round);
   showDecisions(overview.decisions, seesPeople);
 }

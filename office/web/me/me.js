@@ -44,6 +44,7 @@ const MEANINGS = {
   hourly_earnings_engaged: gettext("Excludes time spent waiting for jobs"),
   net_hourly_earnings: gettext("Earnings per hour online, after driving costs"),
   floor_top_up: gettext("Extra pay from earnings guarantees"),
+  price_change: gettext("Your jobs at today’s prices, compared with the prices a week ago. Leaves out top-ups."),
   offer_frequency: gettext("How often you get job offers"),
   displaced_risk: gettext("Unpaid time caused by other people’s delays or cancellations"),
   unpaid_commanded_time: gettext("How much of your time answering offers, doing jobs or queuing was unpaid"),

@@ -24,7 +24,7 @@ async function followMeasures(seesCurves) {
       loadMarket(),
     ]);
     boards ??= await startBoards($("boards"), seesCurves);
-    boards.showValues(Object.fromEntries(measures.map((measure) => [measure.slug, valuesByKey(measure)])), audit);
+    boards.showValues(Object.fromEntries(measures.map((measure) => [measure.slug, valuesByKey(measure)])), { audit });
     if (!measures.length && !seesCurves) notice = gettext("Metrics appear once ten couriers have completed a job.");
   } catch (problem) {
     notice = problem.message;

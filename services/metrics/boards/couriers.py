@@ -41,7 +41,7 @@ EARNINGS = Row(
     (
         number(
             "Median earnings per online hour",
-            "Half of all couriers earn less than this per online hour, excluding tips and pay for unfinished jobs.",
+            "Half of all couriers earn less than this per online hour, excluding tips.",
             Unit.MONEY,
             to_major_units(current("gig_courier_hourly_earnings", 'basis="online", statistic="p50"')),
             present=("hourly_earnings_online", "p50"),
@@ -78,7 +78,7 @@ EARNINGS = Row(
         ),
         stack(
             "Pay per online hour",
-            "Courier pay per online hour, by type. Top-ups are counted when they're paid.",
+            "Courier pay per online hour, by type. Pay counts while it's earned, except for tips.",
             Unit.MONEY,
             {
                 "job pay": headlines.hourly_earnings(WINDOW, 'line!~"surge|wages|top_up|tip|expense"'),
@@ -88,6 +88,27 @@ EARNINGS = Row(
                 "tips": headlines.hourly_earnings(WINDOW, 'line="tip"'),
             },
             empty=NOBODY_ONLINE,
+        ),
+        lines(
+            "Money for earlier work",
+            "Corrections, bonuses, refunds and released pay, per online hour. The other charts leave them out.",
+            Unit.MONEY,
+            {
+                "pay": headlines.per_online_hour("gig_earlier_work_minor", WINDOW, 'side="pay"'),
+                "fares": headlines.per_online_hour("gig_earlier_work_minor", WINDOW, 'side="fares"'),
+            },
+            empty=NOBODY_ONLINE,
+        ),
+        lines(
+            "Hourly earnings by hours worked last week",
+            "Pay per online hour, excluding tips. Groups with fewer than ten paid couriers are merged.",
+            Unit.MONEY,
+            {
+                "{{hours}}": headlines.per_online_hour(
+                    "gig_hours_band_pay_minor", WINDOW, seconds="gig_hours_band_time_seconds", by="hours"
+                )
+            },
+            empty="Too few couriers were paid in this window. Try a longer period.",
         ),
     ),
     measures=(

@@ -17,6 +17,14 @@ def hourly_earnings(window: str, pay_lines: str = EARNED, phases: str = "") -> s
     return to_major_units(f"3600 * {pay} / {seconds}", window)
 
 
+def per_online_hour(
+    metric: str, window: str, selector: str = "", seconds: str = "gig_courier_time_seconds", by: str = ""
+) -> str:
+    """Return a query for the increase in an amount of money, per hour of the time total ``seconds``."""
+    hourly = f"3600 * {growth(metric, window, selector, by)} / {growth(seconds, window, by=by)}"
+    return to_major_units(hourly, window)
+
+
 def unpaid_share(window: str, by: str = "") -> str:
     """Return a query for the share of online time that is unpaid."""
     return f"{growth('gig_unpaid_time_seconds', window, by=by)} / scalar({growth('gig_courier_time_seconds', window)})"

@@ -6,6 +6,8 @@ from services.metrics.boards import headlines
 from services.metrics.boards.parts import (
     FEW_COURIERS,
     NOBODY_ONLINE,
+    NOT_COMPARED,
+    PAY_PER_HOUR,
     PERIOD,
     STATE,
     TOP,
@@ -23,6 +25,7 @@ from services.metrics.boards.parts import (
     number,
     per_hour,
     per_second,
+    price_change,
     select_series,
     select_top_series,
     share,
@@ -38,6 +41,8 @@ WITHOUT_QUOTES = 'state!~"quote_.*"'
 SILENT = current("gig_couriers_silent")
 LIVE_ETA_SUM = per_second("gig_live_eta_error_seconds_sum", by="remaining")
 LIVE_ETA_COUNT = per_second("gig_live_eta_error_seconds_count", by="remaining")
+WAITING = select_series("gig_waiting_jobs")
+WAITING_PEAK = f"max_over_time({WAITING}[{PERIOD}] @ end())"
 NO_AREAS = f"{FEW_COURIERS} per area, or no zone classes are set up"
 NO_PICKUP = "No pickups in this period"
 NO_ACCEPTANCE = "No jobs accepted in this period"
@@ -109,6 +114,20 @@ SERVICE = Row(
 TREATMENT = Row(
     "How are couriers treated?",
     (
+        price_change(
+            "Effect of price changes",
+            "The same jobs at today's prices and at those of seven days ago. Leaves out top-ups, and how people react.",
+            Unit.SHARE,
+            {
+                "pay": current("gig_price_change_ratio", 'side="pay"'),
+                PAY_PER_HOUR: to_major_units(current("gig_price_change_hourly_minor")),
+                "fares": current("gig_price_change_ratio", 'side="fares"'),
+                NOT_COMPARED: current("gig_price_change_jobs", 'result="not compared"'),
+                "{{parameter}}": current("gig_price_change_unpriced", by="parameter"),
+            },
+            span=Span.PRICES,
+            empty="No price changes in the last seven days",
+        ),
         number(
             "Average earnings per online hour",
             "Pay divided by total online time, excluding tips and before driving costs.",
@@ -160,6 +179,7 @@ TREATMENT = Row(
             empty=NOBODY_ONLINE,
         ),
     ),
+    measures=("price_change",),
 )
 
 OVERVIEW = Board("gig-market", "Overview", "Couriers and clients on one screen.", (TREATMENT, SERVICE))
@@ -308,6 +328,13 @@ LOSSES = Row(
             "Recent clients whose latest quote or order was rejected.",
             Unit.COUNT,
             current("gig_ordering_clients", 'result="rejected"'),
+        ),
+        stack(
+            "Waiting jobs by reason",
+            "The five most common reasons why jobs are waiting for a courier.",
+            Unit.COUNT,
+            {"{{waits_for}}": f"max by (waits_for) ({WAITING} and topk({TOP}, {WAITING_PEAK} > 0))"},
+            empty="No waiting jobs in this period",
         ),
         lines(
             "Rejected orders by reason",

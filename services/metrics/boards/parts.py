@@ -21,6 +21,8 @@ class PanelKind(Enum):
     LINES = "lines"
     STACK = "stack"
     ALERTS = "alerts"
+    # A sentence on the web page, which fills it from the market's overview, and a line of numbers in Grafana.
+    PRICE_CHANGE = "price_change"
 
 
 class Unit(Enum):
@@ -50,6 +52,7 @@ class Span(Enum):
     WEEK = "this week"
     RECENT = "all time, recently active couriers"
     LOG = "all time"
+    PRICES = "since the latest price change"
 
 
 # Display text for legends such as "{{cause}}", by label and value. Other labels contain names, which are shown as is.
@@ -61,6 +64,18 @@ LABEL_WORDS: Mapping[str, Mapping[str, str]] = {
         "cancelled": "cancelled jobs",
     },
     "decider": {"rule": "a rule", "solver": "the algorithm", "human": "a person"},
+    "hours": {
+        "new": "newcomers",
+        "0-15": "under 15 h",
+        "15-30": "15 to 30 h",
+        "30+": "30 h or more",
+        "new and 0-15": "newcomers and under 15 h",
+        "new and 0-15 and 15-30": "newcomers and under 30 h",
+        "new and 0-15 and 15-30 and 30+": "all couriers",
+        "0-15 and 15-30": "under 30 h",
+        "0-15 and 15-30 and 30+": "all but newcomers",
+        "15-30 and 30+": "15 h or more",
+    },
     "outcome": {
         "accepted": "accepted",
         "declined": "declined",
@@ -73,6 +88,29 @@ LABEL_WORDS: Mapping[str, Mapping[str, str]] = {
         "2-5 min": "2 to 5 min left",
         "5-15 min": "5 to 15 min left",
         "over 15 min": "over 15 min left",
+    },
+    "waits_for": {
+        "offered": "offered to a courier",
+        "planned": "a courier is lined up",
+        "other_jobs_first": "couriers took other jobs",
+        "no_free_courier": "no courier is free",
+        "next_round": "not matched yet",
+        "position": "phones not responding",
+        "vehicle": "wrong vehicle type",
+        "zone": "vehicle not allowed in zone",
+        "capacity": "not enough room",
+        "skills": "missing skill",
+        "queue": "not next in zone queue",
+        "reach": "couriers too far away",
+        "blocked": "couriers blocked",
+        "declined": "declined or missed",
+        "destination": "couriers heading elsewhere",
+        "shift_end": "shifts ending",
+        "reserved": "couriers reserved",
+        "promise": "would break a promised time",
+        "pickup_limit": "couriers kept for closer rides",
+        "nearest": "not among the closest couriers",
+        "truncated": "matching ran out of time",
     },
     "source": {
         "router": "routing service",
@@ -175,6 +213,10 @@ NOBODY_ONLINE = "No couriers online in this period"
 NO_JOB = "No jobs in this period"
 NO_RATING = "No ratings in this period"
 
+# The legends in a PRICE_CHANGE panel whose values are not shares.
+PAY_PER_HOUR = "pay per online hour"
+NOT_COMPARED = "jobs not compared"
+
 # The two aggregation ranges: the selected period for numbers, and a sliding window for time series.
 PERIOD = "$__range"
 WINDOW = "$window"
@@ -228,6 +270,7 @@ class _PanelBuilder:
 number = _PanelBuilder(PanelKind.NUMBER)
 lines = _PanelBuilder(PanelKind.LINES)
 stack = _PanelBuilder(PanelKind.STACK)
+price_change = _PanelBuilder(PanelKind.PRICE_CHANGE)
 
 
 def build_alerts_panel(title: str, markets: str) -> Panel:
@@ -248,6 +291,8 @@ def build_alerts_panel(title: str, markets: str) -> Panel:
 
 # How many series a panel shows for a high-cardinality label.
 TOP = 5
+# Keeps the series of gig-dispatch processes, whatever their scrape job is called.
+OF_OUR_PROCESSES = "and on (job, instance) gig_build_info"
 
 
 def select_series(metric: str, selector: str = "") -> str:
@@ -361,7 +406,7 @@ EVENTS = (
     ),
     MarkedEvent(
         name="Restarts",
-        expr=f'changes(process_start_time_seconds{{job="gig-dispatch"}}[{LOOK_BACK_S}s]) > 0',
+        expr=f"changes(process_start_time_seconds[{LOOK_BACK_S}s]) > 0 {OF_OUR_PROCESSES}",
         title="{{role}} {{process}} {{instance}} has restarted",
         colour="orange",
     ),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from services.metrics.boards.parts import (
     NO_PROCESS,
+    OF_OUR_PROCESSES,
     PERIOD,
     Board,
     Limit,
@@ -32,7 +33,7 @@ AVAILABILITY = Row(
             "Server and database availability",
             "Whether the server is responding and can write to this market's database.",
             Unit.SHARE,
-            {"server": 'avg(up{job="gig-dispatch"})', "database": current("gig_market_accepting")},
+            {"server": "avg(gig:up)", "database": current("gig_market_accepting")},
         ),
         lines(
             "Failing webhooks",
@@ -44,14 +45,14 @@ AVAILABILITY = Row(
             "CPU",
             "CPU usage of the busiest process in each role, as a share of one core. Excludes solver processes.",
             Unit.SHARE,
-            {"{{role}}": 'max by (role) (rate(process_cpu_seconds_total{job="gig-dispatch"}[$window]))'},
+            {"{{role}}": f"max by (role) (rate(process_cpu_seconds_total[$window]) {OF_OUR_PROCESSES})"},
             empty=NO_PROCESS,
         ),
         lines(
             "Memory",
             "Memory usage of the largest process in each role. Excludes solver processes.",
             Unit.BYTES,
-            {"{{role}}": 'max by (role) (process_resident_memory_bytes{job="gig-dispatch"})'},
+            {"{{role}}": f"max by (role) (process_resident_memory_bytes {OF_OUR_PROCESSES})"},
             empty=NO_PROCESS,
         ),
         lines(
@@ -244,7 +245,7 @@ PROCESSES = Row(
             "Processes down",
             "Processes that aren't responding. They stop being counted after 10 min.",
             Unit.COUNT,
-            'sum(1 - up{job="gig-dispatch"})',
+            "sum(1 - gig:up)",
             empty=NO_PROCESS,
             limit=Limit(1, "ProcessLost"),
         ),

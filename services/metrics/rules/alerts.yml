@@ -56,18 +56,21 @@ groups:
           description: "Several clients cannot order. Enter an order at the desk to see the error, and check recent changes to zones and tariffs."
           runbook_url: "{{ $externalLabels.page }}/runbook#OrdersRejected"
       - alert: PayShareFell
+        # The first line compares the same jobs at the old and the new prices. The rest covers what that cannot price.
         # The share also varies with the mix of trips, so a small fall counts only after a policy change.
         # The latest known share is used, so that a night without jobs does not look like a recovery.
         expr: >-
-          1 - last_over_time(gig:pay_share:ratio1h[3d])
+          max by (market) (-last_over_time(gig_price_change_ratio{side="pay"}[15m])) > 0.05
+          and on (market) max_over_time(gig_price_change_jobs{result="compared"}[7d]) >= 5
+          or 1 - last_over_time(gig:pay_share:ratio1h[3d])
           / (quantile_over_time(0.5, gig:pay_share:usual[7d] offset 30m) > 0)
           > (0.1 * group by (market) (changes(gig_policy_version[7d]) > 0)
           or 0.25 * group by (market) (gig_policy_version))
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.market }}: the couriers' share of fares is {{ $value | humanizePercentage }} below its usual level"
-          description: "Couriers get less of each fare than they did over the last week. Check recent changes to pay rates and prices."
+          summary: "{{ $labels.market }}: couriers get {{ $value | humanizePercentage }} less than usual for the same jobs or fares"
+          description: "Pay was cut, or couriers get less of each fare than they did over the last week. Check the effect of price changes on the Overview dashboard."
           runbook_url: "{{ $externalLabels.page }}/runbook#PayShareFell"
       - alert: AuditFinding
         expr: last_over_time(gig_audit_verdict[15m]) == 1
@@ -153,7 +156,7 @@ groups:
   - name: gig_service
     rules:
       - alert: ServerDown
-        expr: up{job="gig-dispatch", role=~"|server"} == 0
+        expr: gig:up{role=~"|server"} == 0
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -161,7 +164,7 @@ groups:
           description: "Clients cannot place jobs, and couriers cannot get any. The server is stopped or hung, so the runbook link may not open. Read `journalctl --unit gig.service`, then run `systemctl restart gig.service`. No acknowledged jobs are lost."
           runbook_url: "{{ $externalLabels.page }}/runbook#ServerDown"
       - alert: MeasuresMissing
-        expr: absent(gig_policy_version) unless on () up{job="gig-dispatch", role=~"|server"} == 0
+        expr: absent(gig_policy_version) unless on () gig:up{role=~"|server"} == 0
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -338,7 +341,7 @@ groups:
           description: "Shops and other systems are getting order updates late. Check gig_feed_errors_total and the `gig feed run` log. NATS or the database may be too slow."
           runbook_url: "{{ $externalLabels.page }}/runbook#FeedBehind"
       - alert: ProcessLost
-        expr: up{job="gig-dispatch", role!~"|server"} == 0 or increase(gig_bus_reconnects_total[10m]) > 3
+        expr: gig:up{role!~"|server"} == 0 or increase(gig_bus_reconnects_total[10m]) > 3
         for: 30s
         labels: {severity: warning}
         annotations:

@@ -8,8 +8,8 @@ groups:
       # ensures that both sides of a ratio come from the same scrape.
       - record: gig:totals
         expr: "max without (instance, job, process, role) (label_replace({__name__=~'gig_(\
-          (courier_time|log_age|on_duty|unpaid_time)_seconds|\
-          (net_fares|pay|surge)_minor|\
+          (courier_time|hours_band_time|log_age|on_duty|unpaid_time)_seconds|\
+          (earlier_work|hours_band_pay|net_fares|pay|price_change|surge)_minor|\
           (expected_time_error|wait_for_accept|wait_for_pickup)_seconds_(count|sum)|wait_for_pickup_seconds_bucket|\
           (courier_distance_metres|job_multipliers|jobs_(abandoned|ended|placed|surged)|promises|rounds)_total|\
           (contests|decisions|nudges_sent|offers|offers_made|reviews|reviews_meaningful)_total|\
@@ -54,6 +54,12 @@ groups:
           sum by (market) (gig_reviews_meaningful_total) / sum by (market) (gig_reviews_total{result="decided"})
   - name: gig_service
     rules:
+      # Whether each gig-dispatch process responds. Under another job name, it is recognised once it has been scraped,
+      # and this rule then remembers it while it is down.
+      - record: gig:up
+        expr: >-
+          up{job="gig-dispatch"}
+          or up and on (job, instance) (last_over_time(gig_build_info[1h]) or last_over_time(gig:up[1h]))
       - record: gig:grpc_calls:rate5m
         expr: sum by (method) (rate(gig_grpc_calls_total[5m]))
       - record: gig:grpc_errors:ratio5m

@@ -21,6 +21,7 @@ class LastRound:
     Attributes:
         stranded: The number of jobs without an eligible courier.
         unreachable: Tracks how long each of those jobs has been without one.
+        wait_reasons: The main reason why each job was not offered, by job ID.
         stages_s: The duration of each solver stage, in wall seconds.
         time_us: The market time of the round, or of the last reload if no round has run since.
     """
@@ -28,6 +29,7 @@ class LastRound:
     def __init__(self) -> None:
         self.stranded = 0
         self.unreachable = UnreachableJobs()
+        self.wait_reasons: Mapping[str, str] = {}
         self.stages_s: Mapping[str, float] = {}
         self.time_us = 0
 

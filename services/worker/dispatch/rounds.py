@@ -15,6 +15,7 @@ from dispatcher.core.plugins import PluginError
 from dispatcher.core.times import SECOND, duration_us
 from dispatcher.market import Round, queries
 from dispatcher.market.rounds.decide import find_jobs_without_candidates
+from dispatcher.market.rounds.wait_reasons import find_wait_reasons
 from dispatcher.market.state.quarantine import NO_QUARANTINE, QuarantinedItems
 from gig.v1 import pb
 from matching.solve.assignment import Assignment
@@ -97,6 +98,9 @@ class Rounds:
         if round_ is None:
             waiting = [job_id for job_id in queries.waiting_jobs(self._runtime.market) if job_id not in left_out.jobs]
             self._last_round.record(waiting, opened_us)
+            if waiting and not memory.scheduler.is_stuck:  # if it is stuck, the last round's reasons still hold
+                reason = queries.explain_missing_round(memory.market, opened_us)
+                self._last_round.wait_reasons = dict.fromkeys(waiting, reason)
             return NO_QUARANTINE
 
         assignment = await self._solve(round_)
@@ -116,7 +120,9 @@ class Rounds:
             failing.append(causes)
 
         events = memory.scheduler.settle_round(round_, assignment, self._runtime.clock.now(), on_failure)
-        self._last_round.record(find_jobs_without_candidates(round_, assignment), opened_us)
+        stranded_ids = find_jobs_without_candidates(round_, assignment)
+        self._last_round.record(stranded_ids, opened_us)
+        self._last_round.wait_reasons = find_wait_reasons(round_, assignment, set(stranded_ids))
 
         try:
             self._runtime.apply_and_append(events, Loop.ROUND)

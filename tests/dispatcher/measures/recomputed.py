@@ -14,6 +14,7 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.measures import CATALOGUE, Reading
 from gig.v1 import pb
+from tests.support.measures.open_work import find_open_top_ups, list_open_jobs
 
 WAITING, EN_ROUTE, AT_PICKUP, ON_JOB = range(4)
 ACCEPTED = pb.OFFER_OUTCOME_ACCEPTED
@@ -137,6 +138,16 @@ class Day:
             (since_us, until_us),
         )
         return defaultdict(int, rows.fetchall())
+
+    @cached_property
+    def accrued_earnings(self) -> dict[str, float]:
+        """Return what couriers have earned in the whole log, whether it has been posted or not."""
+        earned = self.earnings()
+        for job in list_open_jobs(self.log, self.end_us):
+            earned[job.courier_id] += job.pay
+        for (courier_id, _), amount in find_open_top_ups(self.log).items():
+            earned[courier_id] += amount
+        return earned
 
     @cached_property
     def jobs(self) -> dict[str, pb.Job]:

@@ -140,7 +140,8 @@ def test_the_figures_of_a_whole_log_agree_with_the_ledger_and_the_measures(size:
     measures = {one["slug"]: one["value"] for one in serialise_reading(compute_reading(busy_log(size)))["measures"]}
     income = sum(figures.counts["pay"].values())
     assert income == ledger.accounts["courier"] == pytest.approx(figures.total.mean_income * figures.total.people)
-    assert figures.take_rate == measures["take_rate"]["all"]
+    net_fares = -ledger.accounts["client"] - ledger.accounts["tax"] - figures.counts["pay"]["tip"]
+    assert figures.take_rate == pytest.approx(1 - (income - figures.counts["pay"]["tip"]) / net_fares)
     assert figures.counts["decisions"] == measures["decisions"]
     assert figures.total.unpaid_share == pytest.approx(measures["unpaid_time"]["all"])
     (change,) = figures.changes

@@ -25,6 +25,7 @@ def test_documents_have_the_hours_and_the_pay_of_their_local_days(seed: int, day
         "Sunday": ({"until": sunday}, oracle.select_period(day, 0, midnight_us)),
         "Monday": ({"since": sunday + timedelta(1)}, oracle.select_period(day, midnight_us)),
     }[days]
+    part = oracle.without_accruals(part)
     hours = oracle.sum_hours(part.spans)
     pay = oracle.sum_pay_lines(part)
 

@@ -14,6 +14,7 @@ from typing import Any
 
 from dispatcher.core.messages import value_name
 from gig.v1 import pb
+from tests.support.measures.open_work import find_open_top_ups
 
 # In the order of a job, which is also that of the alphabet.
 PHASES = WAITING, EN_ROUTE, AT_PICKUP, ON_JOB = "P1", "P2", "P2w", "P3"
@@ -70,9 +71,15 @@ class Span:
 
 @dataclass(frozen=True, kw_only=True)
 class Posting:
-    """A leg of the ledger. ``covers``: the start and the end of the shift or pay period that it pays for."""
+    """A leg of the ledger.
+
+    Attributes:
+        work_us: When it was posted or, for the correction of an adjustment, when that was.
+        covers: The start and the end of the shift or pay period that it pays for.
+    """
 
     at_us: int
+    work_us: int = 0
     job_id: str
     account: str
     holder_id: str
@@ -117,6 +124,9 @@ class Diary:
         self.ratings: list[pb.Rating] = []
         self.policies: list[tuple[int, pb.Policy]] = []
         self.couriers: dict[str, Courier] = defaultdict(Courier)
+        # What the open shifts and pay periods lack of their floors at the end of the day.
+        self.open_top_ups: list[Posting] = []
+        self._adjusted_us: dict[str, int] = {}
 
     @property
     def start_us(self) -> int:
@@ -153,6 +163,13 @@ class Diary:
         """Count open shifts up to the last event."""
         for courier_id in self.couriers:
             self._end_span(courier_id, self.end_us)
+
+        for (courier_id, kind), amount in find_open_top_ups(self.log).items():
+            courier = self.couriers[courier_id]
+            covers = (courier.shift_start_us if kind == "courier_offline" else courier.period_start_us, self.end_us)
+            leg = {"account": "courier", "holder_id": courier_id, "line": "top_up", "amount": amount}
+            if amount:
+                self.open_top_ups.append(Posting(at_us=self.end_us, job_id="", covers=covers, event_kind=kind, **leg))
 
     def _end_span(self, courier_id: str, now_us: int) -> Courier:
         courier = self.couriers[courier_id]
@@ -236,7 +253,10 @@ class Diary:
             self.couriers[body.courier_id].period_start_us = self.end_us
 
         job_id = getattr(body, "job_id", "")
+        work_us = self.end_us
         if kind == "operator_acted":
+            work_us = self._adjusted_us.get(body.intervention.corrected_decision_id, work_us)
+            self._adjusted_us[body.decision_id] = work_us
             job_id = "".join(body.intervention.job_ids)
         elif kind == "tip_added":
             job_id = body.job.job_id
@@ -244,6 +264,7 @@ class Diary:
         for leg in body.postings.legs:
             posting = Posting(
                 at_us=self.end_us,
+                work_us=work_us,
                 job_id=job_id,
                 account=value_name(pb.Account, leg.account),
                 holder_id=leg.holder_id,

@@ -19,6 +19,7 @@ import pytest
 from dispatcher.core.messages import value_name
 from gig.v1 import pb
 from tests.support.measures.diary import AT_PICKUP, EN_ROUTE, ON_JOB, PHASES, WAITING, Diary, Job, Offer, Posting, Span
+from tests.support.measures.open_work import list_open_jobs
 
 FOREVER_US = 2**62
 MIN_PEOPLE = 10
@@ -29,7 +30,12 @@ ENGAGED = (EN_ROUTE, AT_PICKUP, ON_JOB)
 
 @dataclass(frozen=True, kw_only=True)
 class Part:
-    """The rows of a diary that count. ``includes`` tells whether something counts, from its time and its job's id."""
+    """The rows of a diary that count.
+
+    Attributes:
+        includes: Tells whether something counts, from its time and its job's id.
+        accruals: The money that this part has earned beyond its ``postings``.
+    """
 
     diary: Diary
     start_us: int
@@ -37,6 +43,7 @@ class Part:
     includes: Callable[[int, str], bool]
     spans: list[Span]
     postings: list[Posting]
+    accruals: list[Posting]
 
     @property
     def jobs(self) -> list[Job]:
@@ -65,7 +72,30 @@ def select_period(diary: Diary, start_us: int = 0, end_us: int = FOREVER_US) -> 
     def divide_top_up(top_up: Posting) -> float:
         return top_up.amount * _compute_time_share(diary.spans, spans, top_up, PHASES)
 
-    return _build_part(diary, start_us, end_us, lambda at_us, _job_id: start_us <= at_us < end_us, spans, divide_top_up)
+    part = _build_part(diary, start_us, end_us, lambda at_us, _job_id: start_us <= at_us < end_us, spans, divide_top_up)
+    part.accruals.extend(_list_job_accruals(diary, min(end_us, diary.end_us)))
+    part.accruals.extend(replace(row, amount=-row.amount) for row in _list_job_accruals(diary, start_us))
+    return part
+
+
+def _list_job_accruals(diary: Diary, at_us: int) -> list[Posting]:
+    return [
+        Posting(
+            at_us=at_us,
+            job_id=job.job_id,
+            account=account,
+            holder_id=holder_id,
+            line=line,
+            amount=amount,
+            event_kind="job_accrued",
+        )
+        for job in list_open_jobs(diary.log, at_us)
+        for account, holder_id, line, amount in (
+            ("courier", job.courier_id, "base", job.pay - job.surge),
+            ("courier", job.courier_id, "surge", job.surge),
+            ("client", "", "base", -job.net_fare),
+        )
+    ]
 
 
 def select_window(diary: Diary, start_us: int, end_us: int) -> Part:
@@ -78,29 +108,30 @@ def select_window(diary: Diary, start_us: int, end_us: int) -> Part:
         waiting = clip([span for span in spans if not span.attempt], start_us, end_us)
         return waiting + [span for span in spans if span.attempt and includes(0, span.attempt.job_id)]
 
+    job_accruals = _list_job_accruals(diary, diary.end_us)
+    rows = [*diary.postings, *job_accruals, *diary.open_top_ups]
+
     def divide_top_up(top_up: Posting) -> float:
         """Return what the window's jobs lack of the floor. On generated days, pay periods count engaged time."""
         job_pay = add_up(
             (includes(0, posting.job_id), posting.amount)
-            for posting in diary.postings[: diary.postings.index(top_up)]
+            for posting in rows[: rows.index(top_up)]
             if posting.holder_id == top_up.holder_id and posting.at_us >= top_up.covers[0]
             if posting.event_kind.startswith("job_") and posting.line != "expense"
         )
         phases = ENGAGED if top_up.event_kind == "period_settled" else PHASES
-        known = _list_known_spans(diary, top_up)
+        known = _list_known_spans(diary, top_up, rows[rows.index(top_up) :])
         due = (job_pay.total() + top_up.amount) * _compute_time_share(known, select_spans(known), top_up, phases)
         return np.clip(due - job_pay[True], 0, top_up.amount)
 
-    return _build_part(diary, start_us, end_us, includes, select_spans(diary.spans), divide_top_up)
+    part = _build_part(diary, start_us, end_us, includes, select_spans(diary.spans), divide_top_up)
+    part.accruals.extend(row for row in job_accruals if includes(0, row.job_id))
+    return part
 
 
-def _list_known_spans(diary: Diary, top_up: Posting) -> list[Span]:
+def _list_known_spans(diary: Diary, top_up: Posting, later: list[Posting]) -> list[Span]:
     """Return a courier's time as a top-up has paid for it: a job lasts until its end is reported."""
-    unreported_ids = {
-        posting.job_id
-        for posting in diary.postings[diary.postings.index(top_up) :]
-        if posting.event_kind == "job_completed"
-    }
+    unreported_ids = {posting.job_id for posting in later if posting.event_kind == "job_completed"}
     spans: list[Span] = []
     for span in diary.spans:
         if span.courier_id != top_up.holder_id:
@@ -126,7 +157,9 @@ def _build_part(
     divide_top_up: Callable[[Posting], float],
 ) -> Part:
     """Wages accrue with time. ``divide_top_up`` returns what counts of the top-up of a shift or a pay period."""
-    postings = [posting for posting in diary.postings if not posting.covers and includes(posting.at_us, posting.job_id)]
+    postings = [
+        posting for posting in diary.postings if not posting.covers and includes(posting.work_us, posting.job_id)
+    ]
 
     postings += [
         replace(posting, amount=divide_top_up(posting))
@@ -139,7 +172,16 @@ def _build_part(
             Posting(at_us=0, job_id="", account="courier", holder_id=courier_id, line="wages", amount=wages)
         )
 
-    return Part(diary=diary, start_us=start_us, end_us=end_us, includes=includes, spans=spans, postings=postings)
+    accruals = [replace(posting, amount=divide_top_up(posting)) for posting in diary.open_top_ups]
+    return Part(
+        accruals=accruals,
+        diary=diary,
+        start_us=start_us,
+        end_us=end_us,
+        includes=includes,
+        spans=spans,
+        postings=postings,
+    )
 
 
 def clip(spans: Iterable[Span], start_us: int, end_us: int) -> list[Span]:
@@ -237,17 +279,28 @@ def list_pay(part: Part) -> list[Posting]:
     return [posting for posting in part.postings if posting.account == "courier" and posting.line != "expense"]
 
 
+def with_accruals(part: Part) -> Part:
+    return replace(part, postings=part.postings + part.accruals, accruals=[])
+
+
+def without_accruals(part: Part) -> Part:
+    """Return only what has been posted, as documents report it."""
+    return replace(part, accruals=[])
+
+
 def sum_pay_lines(part: Part) -> Counter[str]:
     return add_up((posting.line, posting.amount) for posting in list_pay(part))
 
 
 def sum_earnings(part: Part) -> Counter[str]:
     """Return the pay of each courier, without tips."""
-    return add_up((posting.holder_id, posting.amount) for posting in list_pay(part) if posting.line != "tip")
+    return add_up(
+        (posting.holder_id, posting.amount) for posting in list_pay(with_accruals(part)) if posting.line != "tip"
+    )
 
 
 def sum_net_fares(part: Part) -> float:
-    postings = [posting for posting in part.postings if posting.line not in ("tip", "expense")]
+    postings = [posting for posting in with_accruals(part).postings if posting.line not in ("tip", "expense")]
     return -sum(posting.amount for posting in postings if posting.account in ("client", "tax"))
 
 
@@ -269,7 +322,7 @@ def compute_take_rate(part: Part) -> dict[str, float | None]:
     rates = []
     for job_id in part.completed:
         postings = [posting for posting in part.postings if posting.job_id == job_id and posting.line != "refund"]
-        job = replace(part, postings=postings)
+        job = replace(part, postings=postings, accruals=[])
         if sum_earnings(job):
             rates.append(1 - sum_earnings(job).total() / sum_net_fares(job))
 
@@ -279,7 +332,7 @@ def compute_take_rate(part: Part) -> dict[str, float | None]:
 
 def compute_policy_losers(diary: Diary) -> dict[str, float]:
     change_us, _ = diary.policies[-1]
-    parts = select_period(diary, 0, change_us + 1), select_period(diary, change_us + 1)
+    parts = [without_accruals(select_period(diary, *times)) for times in ((0, change_us + 1), (change_us + 1,))]
     compared = compute_rates(parts[0], min_h=0.5).keys() & compute_rates(parts[1], min_h=0.5).keys()
     earned = np.array([[sum_earnings(part)[key] for key in compared] for part in parts])
     hours = np.array([[sum_hours(part.spans)[key] for key in compared] for part in parts])
@@ -291,7 +344,7 @@ def compute_policy_losers(diary: Diary) -> dict[str, float]:
 
 def compute_top_up(part: Part) -> dict[str, float | None]:
     top_up = sum_pay_lines(part)["top_up"]
-    return {"minor_units": top_up, "share": divide(top_up, sum_earnings(part).total())}
+    return {"minor_units": top_up, "share": divide(top_up, sum_earnings(without_accruals(part)).total())}
 
 
 def compute_below_floor(part: Part) -> dict[str, float] | None:

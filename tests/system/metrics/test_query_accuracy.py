@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator
 from copy import copy
-from dataclasses import replace
 
 import numpy as np
 import pytest
@@ -76,9 +75,9 @@ def check_panels(prometheus: PrometheusClient, market: str, expected: dict[str, 
 
 
 def select_last(scrapes: int) -> oracle.Part:
-    """Return the end of the day. Prometheus learns of a top-up when it is paid, and cannot spread it over the shift."""
+    """Return the end of the day, without the money for earlier work."""
     diary = copy(generate_day(SEED))
-    diary.postings = [replace(row, covers=None) if row.line == "top_up" else row for row in diary.postings]
+    diary.postings = [row for row in diary.postings if row.event_kind != "operator_acted"]
     return oracle.select_period(diary, diary.end_us - scrapes * STEP_US + 1)
 
 
@@ -103,7 +102,10 @@ def sum_unpaid(part: oracle.Part) -> Counter[str]:
 def compute_expected(part: oracle.Part, market_h: float) -> dict[str, float]:
     online_h = oracle.sum_hours(part.spans).total()
     earned = oracle.sum_earnings(part).total() / 100
-    pay = {line: round(amount / online_h) / 100 for line, amount in oracle.sum_pay_lines(part).items()}
+    pay = {
+        line: round(amount / online_h) / 100
+        for line, amount in oracle.sum_pay_lines(oracle.with_accruals(part)).items()
+    }
     unpaid = {cause: seconds / 3600 / online_h for cause, seconds in sum_unpaid(part).items()}
     to_accept = oracle.list_waits_for_accept(part)
     to_pickup = np.array(oracle.list_waits_for_pickup(part))

@@ -9,7 +9,7 @@ from datetime import date, timedelta
 from dispatcher.core.messages import value_name, value_names
 from dispatcher.core.time_zones import to_local_day
 from dispatcher.core.times import SECOND, timestamp_us
-from dispatcher.measures.accumulators import REPLY_EDGES_S, Histogram, on, ratio
+from dispatcher.measures.accumulators import MIN_GROUP, REPLY_EDGES_S, Histogram, on, ratio
 from dispatcher.measures.declaration import (
     Family,
     Value,
@@ -17,7 +17,7 @@ from dispatcher.measures.declaration import (
     measure,
     to_multilabel_samples,
 )
-from dispatcher.measures.reading import MIN_GROUP, Reading
+from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
 from gig.v1 import pb

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from dispatcher.core.times import SECOND, duration_us
-from dispatcher.measures.accumulators import on, ratio
+from dispatcher.measures.accumulators import MIN_GROUP, on, ratio
 from dispatcher.measures.declaration import Family, Samples, Value, counter, gauge, measure, to_sample, to_samples
-from dispatcher.measures.reading import MIN_GROUP, Reading
+from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
 from gig.v1 import pb

@@ -7,7 +7,7 @@ from collections.abc import Callable
 import numpy as np
 
 from dispatcher.core.times import HOUR_US, MINUTE_US
-from dispatcher.measures.accumulators import ratio
+from dispatcher.measures.accumulators import MIN_GROUP, ratio
 from dispatcher.measures.declaration import (
     Family,
     Period,
@@ -18,8 +18,8 @@ from dispatcher.measures.declaration import (
     measure,
     to_currency_samples,
 )
-from dispatcher.measures.reading import MIN_GROUP, Population, Reading, population_statistic
-from dispatcher.measures.records.couriers import CourierRecord, Totals
+from dispatcher.measures.reading import Population, Reading, population_statistic
+from dispatcher.measures.records.couriers import NO_WORK, CourierRecord, Totals
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import SINCE_THE_START, Part, Unit
 
@@ -60,7 +60,7 @@ def compute_hourly_by_period(
         get_earnings: Extracts the earnings, in minor units, from a period's totals.
         get_time_us: Extracts the time worked, in microseconds, from a period's totals.
     """
-    periods = {"this week": courier.this_week(), SINCE_THE_START: courier.totals()}
+    periods = {"this week": courier.this_week(), SINCE_THE_START: courier.sum_work(NO_WORK)}
 
     rates: dict[str, float | None] = {}
     for name, totals in periods.items():
@@ -105,8 +105,8 @@ def _read_courier_online_earnings(courier: CourierRecord, _records: Records) -> 
 def hourly_earnings_online(reading: Reading) -> Value:
     """Courier earnings per online hour.
 
-    The mean is total earnings divided by total hours, so longer shifts carry more weight. Wages are counted as they
-    accrue.
+    The mean is total earnings divided by total hours, so longer shifts carry more weight. Job pay, wages and top-ups
+    are counted as they accrue.
     """
     return hourly_earnings(reading).get("online")
 

@@ -6,7 +6,7 @@ import numpy as np
 
 from dispatcher.measures.declaration import Family, Period, Value, gauge, measure, to_sample
 from dispatcher.measures.reading import Population, Reading, courier_column, population_statistic
-from dispatcher.measures.records.couriers import CourierRecord
+from dispatcher.measures.records.couriers import NO_WORK, CourierRecord
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit
 from geo.units import Floats
@@ -88,7 +88,7 @@ def earnings_inequality(reading: Reading) -> Value:
 
 @courier_column
 def _earned(courier: CourierRecord, _records: Records) -> float:
-    return courier.earned
+    return courier.sum_earnings(NO_WORK)
 
 
 @population_statistic

@@ -7,6 +7,7 @@ from dispatcher.measures.catalogue.monetisation.hourly_earnings import compute_h
 from dispatcher.measures.declaration import (
     Family,
     Period,
+    Samples,
     Value,
     Values,
     gauge,
@@ -16,14 +17,16 @@ from dispatcher.measures.declaration import (
     to_samples,
 )
 from dispatcher.measures.reading import Population, Reading, population_statistic
+from dispatcher.measures.records.accruals import IN_PROGRESS, NET_FARE
 from dispatcher.measures.records.couriers import CourierRecord
-from dispatcher.measures.records.jobs import COURIER_LINES
+from dispatcher.measures.records.jobs import COURIER_LINES, sum_earnings
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
 
 # Earnings of at least this share of the floor count as meeting it, to allow for rounding to minor units and seconds.
 MIN_FLOOR_SHARE = 0.999
 MINOR_UNITS = "minor_units"
+EXPORTED_LINES = (*COURIER_LINES, IN_PROGRESS)
 
 
 @population_statistic
@@ -105,9 +108,20 @@ def shares_below_floor(population: Population) -> dict[str, float]:
 def below_floor(reading: Reading) -> Value:
     """The share of couriers whose hourly earnings are below the pay floor, before and after costs.
 
-    Top-ups are counted once the shift or pay period has ended.
+    Top-ups are counted as they accrue.
     """
     return shares_below_floor(reading) or None
+
+
+def _read_pay(reading: Reading) -> Samples:
+    lines = {line: reading.money[line] - reading.earlier_money[line] for line in (*EXPORTED_LINES, *reading.money)}
+    del lines[NET_FARE]
+    return to_currency_samples(reading, to_samples(lines))
+
+
+def _read_earlier_work(reading: Reading) -> Samples:
+    earlier = reading.earlier_money
+    return to_currency_samples(reading, to_samples({"pay": sum_earnings(earlier), "fares": earlier[NET_FARE]}))
 
 
 def _read_courier_top_up(courier: CourierRecord, _records: Records) -> Values:
@@ -127,18 +141,21 @@ def _read_courier_top_up(courier: CourierRecord, _records: Records) -> Values:
     metrics=(
         gauge(
             "gig_pay_minor",
-            "Courier pay in minor units, by pay line. Wages are counted as they accrue",
-            lambda reading: to_currency_samples(reading, to_samples(reading.records.money.pay, COURIER_LINES)),
-            {
-                "line": ", ".join(COURIER_LINES),
-                "currency": "ISO 4217",
-            },
+            "Courier pay in minor units, by pay line, counted in the time that it pays for",
+            _read_pay,
+            {"line": ", ".join(EXPORTED_LINES), "currency": "ISO 4217"},
+        ),
+        gauge(
+            "gig_earlier_work_minor",
+            "Pay and net fares posted after the work, such as corrections, refunds and released pay, in minor units",
+            _read_earlier_work,
+            {"side": "pay, fares", "currency": "ISO 4217"},
         ),
     ),
     courier_values=_read_courier_top_up,
     comparable=False,
 )
 def floor_top_up(reading: Reading) -> Value:
-    """The amount added by pay guarantees, and its share of total pay excluding tips."""
+    """The amount that pay guarantees have paid out, and its share of total pay excluding tips."""
     money = reading.records.money
     return {MINOR_UNITS: money.pay["top_up"], "share": ratio(money.pay["top_up"], money.pay_without_tips())}

@@ -7,6 +7,8 @@ from dataclasses import dataclass, field
 from dispatcher.measures.accumulators import Histogram, on, ratio, summarise_histogram
 from dispatcher.measures.declaration import Family, Value, gauge, measure, to_currency_samples, to_sample
 from dispatcher.measures.reading import Reading
+from dispatcher.measures.records.accruals import NET_FARE
+from dispatcher.measures.records.jobs import sum_earnings
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
 from gig.v1 import pb
@@ -48,8 +50,10 @@ def compute_take_rate(net_fares: int, pay: int) -> float | None:
     metrics=(
         gauge(
             "gig_net_fares_minor",
-            "Fares net of tax and refunds, in minor units",
-            lambda reading: to_currency_samples(reading, to_sample(reading.records.money.net_fares)),
+            "Fares net of tax in minor units, counted while the job is being done",
+            lambda reading: to_currency_samples(
+                reading, to_sample(reading.money[NET_FARE] - reading.earlier_money[NET_FARE])
+            ),
             {"currency": "ISO 4217"},
         ),
     ),
@@ -57,11 +61,10 @@ def compute_take_rate(net_fares: int, pay: int) -> float | None:
 def take_rate(reading: Reading) -> Value:
     """The share of after-tax fares that the platform keeps.
 
-    The overall rate accounts for all pay, including accrued wages, top-ups and corrections. The other values cover only
-    completed piece-rate jobs.
+    The overall rate accounts for all fares and pay, including accruals, refunds and corrections. The other values cover
+    only completed piece-rate jobs.
     """
-    money = reading.records.money
-    rates: dict[str, float | None] = {"all": compute_take_rate(money.net_fares, money.pay_without_tips())}
+    rates: dict[str, float | None] = {"all": compute_take_rate(reading.money[NET_FARE], sum_earnings(reading.money))}
 
     for name, value in summarise_histogram(reading[TakeRates].jobs).items():
         rates[f"jobs {name}"] = value

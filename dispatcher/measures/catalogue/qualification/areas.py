@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from dispatcher.core.times import HOUR_US
-from dispatcher.measures.accumulators import on
+from dispatcher.measures.accumulators import MIN_GROUP, on
 from dispatcher.measures.declaration import Family, Samples, Value, gauge, measure, to_currency_samples
-from dispatcher.measures.reading import MIN_GROUP, Reading
+from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit
 from gig.v1 import pb

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from dispatcher.measures.accumulators import on
+from dispatcher.measures.accumulators import MIN_GROUP, on
 from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.reading import MIN_GROUP, Population, Reading, courier_column, population_statistic
+from dispatcher.measures.reading import Population, Reading, courier_column, population_statistic
 from dispatcher.measures.records.couriers import CourierRecord
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit

@@ -6,8 +6,9 @@ from math import isnan, nan
 
 import numpy as np
 
+from dispatcher.measures.accumulators import MIN_GROUP
 from dispatcher.measures.declaration import Family, Period, Value, Values, gauge, measure, to_sample
-from dispatcher.measures.reading import MIN_GROUP, Population, Reading, courier_column, population_statistic
+from dispatcher.measures.reading import Population, Reading, courier_column, population_statistic
 from dispatcher.measures.records.couriers import CourierRecord
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit

@@ -35,6 +35,8 @@ from matching.loads import NO_LOAD
 from tests.sizes import Size, costly
 from tests.support.kit import MarketHarness
 from tests.support.market.agreement import check_columns_agree
+from tests.support.measures.ledger import check_accruals
+from tests.support.measures.open_work import replay_state
 
 BY_OPERATOR = {"operator_id": "olu", "reason": "asked by the client"}
 # Every constraint that an operator can accept, and some that nobody can.
@@ -193,7 +195,9 @@ class Model(RuleBasedStateMachine):
         A restored state shares no record with its snapshot, because that would keep the whole snapshot in memory.
         """
         live = self.harness.market.snapshot().SerializeToString(deterministic=True)
-        assert Market.replay(self.harness.log).snapshot().SerializeToString(deterministic=True) == live
+        state = replay_state(self.harness.log)
+        assert Market(state).snapshot().SerializeToString(deterministic=True) == live
+        check_accruals(self.harness.log, state)
         middle = len(self.harness.log) // 2
         if middle >= 2:
             resumed = Market.restore(Market.replay(self.harness.log[:middle]).snapshot())

@@ -1,4 +1,4 @@
-"""Hourly earnings are those of the ledger."""
+"""Hourly earnings are those of the ledger and of the work that is still open."""
 
 from __future__ import annotations
 
@@ -13,14 +13,19 @@ from dispatcher.measures.catalogue.monetisation.hourly_earnings import (
 )
 from tests.dispatcher.measures.recomputed import Day
 
+# Accruals are whole minor units.
+ROUNDING = 1.5
+
 
 def test_earnings_are_pay_without_tips_over_the_time(day: Day, reading: Reading) -> None:
     phases = day.phases()
-    earned = day.earnings()
+    earned = day.accrued_earnings
     online = [earned[courier] / sum(spent) * HOUR_US for courier, spent in phases.items() if sum(spent)]
     assert hourly_earnings_online(reading)["count"] == len(online)
-    assert hourly_earnings_online(reading)["p50"] == pytest.approx(np.median(online))
+    assert hourly_earnings_online(reading)["p50"] == pytest.approx(np.median(online), abs=ROUNDING)
 
     hours = np.array([*phases.values()]) / HOUR_US
-    assert hourly_earnings_online(reading)["mean"] == pytest.approx(sum(earned.values()) / hours.sum())
-    assert hourly_earnings_engaged(reading)["mean"] == pytest.approx(sum(earned.values()) / hours[:, 1:].sum())
+    assert hourly_earnings_online(reading)["mean"] == pytest.approx(sum(earned.values()) / hours.sum(), abs=ROUNDING)
+    assert hourly_earnings_engaged(reading)["mean"] == pytest.approx(
+        sum(earned.values()) / hours[:, 1:].sum(), abs=ROUNDING
+    )

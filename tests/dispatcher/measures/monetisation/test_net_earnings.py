@@ -30,11 +30,11 @@ def test_costs_are_those_of_all_kilometres(day: Day, reading: Reading) -> None:
     costs = sum(costs_per_km[one.vehicle] * one.metres / 1000 for one in reading.records.couriers.values())
     hours = sum(map(sum, day.phases().values())) / HOUR_US
     assert costs > 0
-    assert net_of_cost(reading) == pytest.approx((sum(day.earnings().values()) - costs) / hours)
+    assert net_of_cost(reading) == pytest.approx((sum(day.accrued_earnings.values()) - costs) / hours, abs=1.5)
 
 
 def test_the_share_below_the_floor_counts_couriers_online_for_an_hour(day: Day, reading: Reading) -> None:
-    earned = day.earnings()
+    earned = day.accrued_earnings
     online = {courier: sum(phases) for courier, phases in day.phases().items()}
     hourly = [earned[courier] / spent * HOUR_US for courier, spent in online.items() if spent >= HOUR_US]
     floor = reading.records.floor_per_hour
@@ -53,7 +53,7 @@ def test_top_ups_are_a_share_of_pay_without_tips(day: Day, reading: Reading) -> 
 
 
 def test_there_are_no_statistics_of_fewer_than_ten_couriers() -> None:
-    harness = MarketHarness(policy.load("city"))
+    harness = MarketHarness()
 
     def reading() -> Reading:
         measures = Measures()

@@ -1,0 +1,107 @@
+"""Price each job under the prices of a week ago too, which shows a price change apart from surge, demand and supply."""
+
+from __future__ import annotations
+
+from dispatcher.core.messages import copy_message
+from dispatcher.ledger import journal
+from dispatcher.measures.accumulators import MIN_GROUP
+from dispatcher.measures.records.couriers import CourierRecord
+from dispatcher.measures.records.jobs import LiveJob
+from dispatcher.measures.records.price_history import Comparison, JobEffect, Prices
+from dispatcher.measures.records.records import Records
+from dispatcher.policy.price_parameters import classify_pay_changes, with_prices
+from dispatcher.pricing.prices import TOP_UP, WAITING
+from dispatcher.pricing.repricing import PricingContext, reprice_job
+from gig.v1 import pb
+
+
+def note_prices(records: Records, policy: pb.Policy) -> None:
+    """Add a new policy to the price history. Call ``count_couriers_time`` first."""
+    history = records.price_history
+    new = Prices(version=policy.version, since_us=records.now_us, policy=copy_message(policy))
+    if not history.prices or history.prices[-1].policy.currency_code != policy.currency_code:
+        history.prices = [new]
+        return
+
+    last = history.prices[-1]
+    has_changed, new.unpriced = classify_pay_changes(last.policy, policy)
+    if not has_changed:
+        last.policy = new.policy
+        last.unpriced = sorted({*last.unpriced, *new.unpriced})
+        return
+
+    if policy.description != last.policy.description:
+        new.description = policy.description
+    history.prices = [*history.prices[-1 - len(history.list_changes(records.now_us)) :], new]
+    history.time_at_change = records.work.sum_time()
+    for courier in records.couriers.values():
+        courier.time_at_price_change = courier.time.sum_time()
+
+
+def note_client_tariff(records: Records, tariff: pb.ClientTariff) -> None:
+    records.price_history.client_fares[tariff.client_id] = pb.Policy(version=tariff.version, fares=tariff.fares)
+
+
+def find_effect(records: Records, job: pb.Job) -> JobEffect | None:
+    """Return what the recent price changes do to a job, or None if it was not priced after any of them."""
+    history = records.price_history
+    changes = history.list_changes(records.now_us)
+    own = next((prices for prices in reversed(changes) if prices.version <= job.policy_version), None)
+    if own is None:
+        return None
+
+    baseline = history.prices[-1 - len(changes)]
+    versions = own.version, baseline.version
+    tariff = history.client_fares.get(job.client_id) if job.tariff_version else pb.Policy()
+    is_handed_over = any(stop.purpose == pb.STOP_PURPOSE_HANDOVER for stop in job.stops)
+    if is_handed_over or tariff is None or tariff.version != job.tariff_version:
+        return JobEffect(versions)
+
+    context = PricingContext(records.areas.zones, records.policy.zone, tariff.fares)
+    previous = reprice_job(job, own.policy, with_prices(own.policy, baseline.policy), context)
+    if previous is None:
+        return JobEffect(versions)
+
+    priced_pay = sum(line.minor_units for line in job.pay.lines if line.kind != WAITING)
+    pay = job.pay.total.minor_units - previous.pay.total.minor_units
+    return JobEffect(versions, priced_pay, pay, job.fare.total.minor_units - previous.fare.total.minor_units)
+
+
+def compare_job(
+    records: Records, courier: CourierRecord, job: LiveJob, effect: JobEffect, postings: pb.Postings
+) -> None:
+    """Add a completed job to the market's comparisons and to its courier's. Held money counts as earned."""
+    legs = [leg for leg in postings.legs if not leg.held and leg.line not in journal.PASSED_ON]
+    fare = -sum(leg.minor_units for leg in legs if leg.account == journal.CLIENT)
+    pay_legs = [leg for leg in legs if leg.account == journal.COURIER and leg.line != TOP_UP]
+    pay = sum(leg.minor_units for leg in pay_legs)
+
+    if courier.is_hourly and not pay_legs:
+        effect = effect._replace(pay=0)
+    elif effect.priced_pay != sum(leg.minor_units for leg in pay_legs if leg.line != WAITING):
+        effect = JobEffect(effect.versions)  # the offer did not pay the tariff
+
+    # On a server, jobs at newer prices replace the earlier ones, which would dilute a large change after a small one.
+    history = records.price_history
+    if records.is_weekly and effect.versions > history.latest.versions:
+        history.latest = Comparison()
+    if courier.price_change is None or (records.is_weekly and effect.versions > courier.price_change.versions):
+        courier.price_change = Comparison()
+
+    for totals in (history.total, history.latest, courier.price_change):
+        if records.is_weekly and totals is not history.total and effect.versions < totals.versions:
+            continue
+
+        totals.versions = max(totals.versions, effect.versions)
+        if effect.priced_pay is None:
+            totals.not_compared += 1
+            continue
+
+        totals.compared += 1
+        totals.pay += pay
+        totals.previous_pay += pay - effect.pay
+        totals.fares += fare
+        totals.previous_fares += fare - effect.fare
+        totals.engaged_us += job.to_pickup_us + job.at_pickup_us + job.on_job_us
+        if len(totals.courier_numbers) < MIN_GROUP and courier.number not in totals.courier_numbers:
+            totals.courier_numbers.append(courier.number)

@@ -1,0 +1,71 @@
+// The tile that says what recent price changes do to the pay and the fares of the same jobs.
+import { el } from "/assets/shared/elements.js";
+import { dayAndTime } from "/assets/shared/formats.js";
+import { gettext, locale, ngettext } from "/assets/shared/language.js";
+import { market, money } from "/assets/shared/money.js";
+
+// A smaller relative change is shown as none.
+const MIN_CHANGE = 0.0005;
+const MAX_NAMED_CHANGES = 3;
+
+const list = new Intl.ListFormat(locale);
+const percent = new Intl.NumberFormat(locale, { style: "percent", maximumSignificantDigits: 2 });
+const directionOf = (change) => (Math.abs(change ?? 0) < MIN_CHANGE ? 0 : Math.sign(change));
+
+function nameChanges(changes) {
+  const names = changes
+    .slice(0, MAX_NAMED_CHANGES)
+    .map(({ time, description }) =>
+      description
+        ? gettext("“{description}”", { description })
+        : gettext("the price change of {time}", { time: dayAndTime(time) }),
+    );
+  const count = changes.length - names.length;
+  if (count) names.push(ngettext("{count} later change", "{count} later changes", count, { count }));
+  return list.format(names);
+}
+
+function describePay({ pay, "pay an hour": perHour }) {
+  if (pay == null) return gettext("no per-job pay to compare");
+  if (!directionOf(pay)) return gettext("couriers get the same for the same jobs");
+
+  const share = percent.format(Math.abs(pay));
+  const text =
+    pay < 0
+      ? gettext("couriers get {share} less for the same jobs", { share })
+      : gettext("couriers get {share} more for the same jobs", { share });
+  if (perHour == null) return text;
+  return gettext("{effect} ({amount} per hour)", {
+    effect: text,
+    amount: money(Math.round(Math.abs(perHour)), market.currency),
+  });
+}
+
+function describeFares({ fares }) {
+  if (!directionOf(fares)) return gettext("clients pay the same");
+
+  const share = percent.format(Math.abs(fares));
+  return fares < 0 ? gettext("clients pay {share} less", { share }) : gettext("clients pay {share} more", { share });
+}
+
+/** Return the tile's paragraphs for the overview's `price_change`. */
+export function describePriceChange({ changes, unpriced, values }) {
+  const { compared = 0, "not compared": skipped = 0 } = values;
+  const names = nameChanges(changes);
+  const headline = compared
+    ? gettext("Since {changes}: {pay}, and {fares}.", {
+        changes: names,
+        pay: describePay(values),
+        fares: describeFares(values),
+      })
+    : gettext("Since {changes}: no completed jobs to compare yet.", { changes: names });
+
+  const limits = [
+    gettext("Leaves out top-ups. Jobs compared: {compared}. Jobs that couldn’t be compared: {skipped}.", {
+      compared,
+      skipped,
+    }),
+    unpriced.length > 0 && gettext("Can’t price the changes to {parameters}.", { parameters: list.format(unpriced) }),
+  ];
+  return [el("strong", {}, headline), el("p", { class: "quiet" }, limits.filter(Boolean).join(" "))];
+}
