@@ -37,8 +37,6 @@ from gig.v1 import pb
 from services.metrics.audit_tests import AuditTest
 from services.metrics.boards.parts import (
     LABEL_WORDS,
-    NOT_COMPARED,
-    PAY_PER_HOUR,
     Limit,
     Panel,
     PanelKind,
@@ -53,11 +51,11 @@ SOURCE = DataSourceRef(type_val="prometheus", uid="${source}")
 GOOD = "green"
 BAD = "red"
 NEUTRAL = "text"
-# In Grafana grid units. Two rows with their headings are 24 units high, which fills one screen.
+# In Grafana grid units. Two rows with their headings are 22 units high, which fills one screen.
 GRID_WIDTH = 24
-BANNER_HEIGHT = 2
 NUMBER_HEIGHT = 4
 CHART_HEIGHT = 6
+NUMBER_KINDS = (PanelKind.NUMBER, PanelKind.PRICE_CHANGE)
 # The columns of the alert table, in order, keyed by label.
 ALERT_COLUMNS = {"alertname": "Alert", "severity": "Severity", "market": "Market", "process": "Process"}
 VERDICTS = {
@@ -79,16 +77,15 @@ ScaledPanel = TypeVar("ScaledPanel", stat.Panel, timeseries.Panel)
 
 def build_panels(row: Row) -> Iterator[AnyPanel]:
     """Yield the builders for a row's panels, with the number panels on one line and the others on the next."""
-    numbers = [panel for panel in row.panels if panel.kind is PanelKind.NUMBER]
-    banners = [panel for panel in row.panels if panel.kind is PanelKind.PRICE_CHANGE]
-    others = [panel for panel in row.panels if panel not in (*numbers, *banners)]
+    numbers = [panel for panel in row.panels if panel.kind in NUMBER_KINDS]
+    others = [panel for panel in row.panels if panel.kind not in NUMBER_KINDS]
 
     if row.audit_tiles:
         tiles_per_line = Counter(tile.unit for tile in row.audit_tiles)
         yield from (_build_audit_tile(tile).span(GRID_WIDTH // tiles_per_line[tile.unit]) for tile in row.audit_tiles)
         numbers.append(AUDIT_AGE)
 
-    for line, height in ((banners, BANNER_HEIGHT), (numbers, NUMBER_HEIGHT), (others, CHART_HEIGHT)):
+    for line, height in ((numbers, NUMBER_HEIGHT), (others, CHART_HEIGHT)):
         for index, panel in enumerate(line):
             width = GRID_WIDTH * (index + 1) // len(line) - GRID_WIDTH * index // len(line)
             title = f"{panel.title} ({panel.span.value})"
@@ -110,18 +107,6 @@ def _build_number(panel: Panel) -> stat.Panel:
         .targets([target.instant() for target in _build_targets(panel)])
     )
     return _apply_scale(builder, panel)
-
-
-def _build_price_change(panel: Panel) -> stat.Panel:
-    """Build a line of named numbers, followed by the names of the parameters that they leave out."""
-    left_out = [DynamicConfigValue("mappings", [ValueMap({"1": ValueMappingResult("not priced", NEUTRAL)})])]
-    return (
-        _build_number(panel)
-        .text_mode(BigValueTextMode.VALUE_AND_NAME)
-        .override_by_name(PAY_PER_HOUR, [DynamicConfigValue("unit", Unit.MONEY.value)])
-        .override_by_name(NOT_COMPARED, [DynamicConfigValue("unit", Unit.COUNT.value)])
-        .override_by_query(ascii_uppercase[len(panel.queries) - 1], left_out)
-    )
 
 
 def _build_audit_tile(tile: AuditTest) -> stat.Panel:
@@ -229,7 +214,7 @@ def _build_alert_table(panel: Panel) -> table.Panel:
 
 BUILDERS: Mapping[PanelKind, Callable[[Panel], AnyPanel]] = {
     PanelKind.NUMBER: _build_number,
-    PanelKind.PRICE_CHANGE: _build_price_change,
+    PanelKind.PRICE_CHANGE: _build_number,
     PanelKind.LINES: _build_chart,
     PanelKind.STACK: _build_chart,
     PanelKind.ALERTS: _build_alert_table,

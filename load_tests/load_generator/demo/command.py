@@ -28,6 +28,7 @@ from load_tests.load_generator.demo.demonstration import (
     DemoSettings,
 )
 from load_tests.load_generator.demo.screen import Screen, print_summary, summarise_demo
+from load_tests.load_generator.demo.staging import QUIET_POLICY
 from load_tests.load_generator.demo.summary import describe_pay_cut, measure_evening
 from load_tests.load_generator.people.clock import PacedClock, adapt_policy_to_speed
 from load_tests.load_generator.processes.server import ServerFailed, ServerProcess, prepare_city_flags
@@ -60,13 +61,14 @@ def _new_clock(file: Path, evening: datetime, speed: float) -> PacedClock:
 
 
 def _new_server(
-    folder: Path, city: City, policy: str, evening: datetime, speed: float, http_address: str
+    folder: Path, city: City, policy: str | None, evening: datetime, speed: float, http_address: str
 ) -> ServerProcess:
-    """Configure a server with a new market. ``policy`` is a preset name or a TOML file."""
+    """Configure a server with a new market. ``policy`` is a preset name, a TOML file, or None for the city's own."""
     city_folder = folder / "demo-city"  # ``folder`` itself may contain a real market's policy and zones
     city_folder.mkdir(parents=True, exist_ok=True)
     market = f"demo-{datetime.now().astimezone():%Y%m%d-%H%M%S}"
-    policy = adapt_policy_to_speed(policy, max(speed, MIN_POLICY_SPEED), city_folder, city.name)
+    changes = () if policy else QUIET_POLICY
+    policy = adapt_policy_to_speed(policy or city.policy, max(speed, MIN_POLICY_SPEED), city_folder, city.name, changes)
 
     flags = ["--market", market, "--time-zone", city.time_zone, "--http-address", http_address]
     flags += prepare_city_flags(city, policy, speed, city_folder / "zones.geojson")
@@ -99,7 +101,7 @@ HttpAddress = Annotated[
 ]
 PolicyName = Annotated[
     str | None,
-    typer.Option("--policy", help="Market policy: a preset or a TOML file.", show_default="the city's own policy"),
+    typer.Option("--policy", help="Market policy: a preset or a TOML file.", show_default="city, with no pay floor"),
 ]
 DataDir = Annotated[Path | None, typer.Option(help="Directory for the event log.", show_default="demo under data_dir")]
 
@@ -139,7 +141,7 @@ def demo(
     screen = Screen(console, city, plan)
     folder = (data_dir or resolve({}).data_dir / "demo").expanduser().resolve()
     evening = _find_evening(city)
-    server = _new_server(folder, city, policy or city.policy, evening, speed, http_address or _choose_http_address())
+    server = _new_server(folder, city, policy, evening, speed, http_address or _choose_http_address())
 
     try:
         result = asyncio.run(_play(screen, server, _new_clock(folder / CLOCK_FILE, evening, speed)))
@@ -153,9 +155,8 @@ def demo(
     log_settings = resolve({"data_dir": folder, "market": result.market.market_id, "database_url": ""})
     with exit_on_error():
         reading = asyncio.run(measure_evening(log_settings, result.window))
-        pay_cut = asyncio.run(describe_pay_cut(log_settings, result.window, result.pay_cut_us))
 
-    summary = summarise_demo(result, reading, city) | {"data_dir": str(folder), "pay_cut": pay_cut}
+    summary = summarise_demo(result, reading, city) | {"data_dir": str(folder), "pay_cut": describe_pay_cut(reading)}
     if as_json:
         print(json.dumps(summary))
     else:

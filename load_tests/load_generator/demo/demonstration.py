@@ -17,6 +17,7 @@ from dispatcher.measures import Window
 from dispatcher.measures.records.jobs import JOB_KINDS
 from gig.v1 import pb
 from load_tests.cities.city import City, draw_requests
+from load_tests.load_generator.demo import staging
 from load_tests.load_generator.demo.disputes import Disputes
 from load_tests.load_generator.demo.visitor import VisitorCar, add_car_to_link
 from load_tests.load_generator.people.audit import AckLog, JobAudit, to_state_counts
@@ -72,21 +73,8 @@ WARM_UP_S = 1200
 # The fast-forward continues past the warm-up, so that the dashboards have data when the links appear.
 FAST_FORWARD_S = WARM_UP_S + 600
 FAST_FORWARD_SPEED = 100.0
-# The summary omits this many market seconds at the end, because unfinished jobs would add time but no pay.
-COOL_DOWN_S = 1800
-# The minimum length of the summary window in market seconds, even for a short run.
-MIN_WINDOW_S = 300
-# The pay cut, and when it happens as a fraction of the demo's duration. Jobs placed earlier keep their pay.
-PAY_CUT = 0.25
-PAY_CUT_AT = 0.25
 # Share of couriers on bicycles.
 BICYCLE_SHARE = 0.2
-# Share of couriers whose shift ends before the demo does.
-LEAVE_SHARE = 0.15
-# Share of couriers on the late shift. Until they arrive, demand exceeds supply and prices surge.
-LATE_SHARE = 0.3
-# The range of start times for the late shift, as fractions of the demo's duration.
-LATE_START = (0.0, 0.15)
 # The highest speed at which people can follow the web pages.
 WATCHABLE_SPEED = 10.0
 # The median time that couriers take to read an offer at a watchable speed, in wall-clock seconds.
@@ -108,7 +96,7 @@ class DemoSettings:
 
     Attributes:
         seconds: The wall-clock duration at full speed, excluding any fast-forward.
-        governs: Whether to cut pay during the run, and have some shifts start late or end early.
+        governs: Whether to stage a pay cut and a rush hour, with otherwise steady demand.
         alone: Whether the demo is the market's only source of traffic.
     """
 
@@ -126,7 +114,6 @@ class DemoResult:
 
     Attributes:
         window: The period that the summary and ``delays`` cover.
-        pay_cut_us: When the pay cut took effect, or 0 if there was none.
         placed: The number of jobs placed.
         states: Job counts by state, plus "lost" and "doubled" according to the acknowledgement log.
         feedback_refused: The number of rejected ratings, tips, contests and reviews, by error message.
@@ -142,7 +129,6 @@ class DemoResult:
     market_s: float
     interrupted: bool
     feedback_refused: dict[str, int]
-    pay_cut_us: int = 0
 
 
 class Demonstration:
@@ -178,7 +164,6 @@ class Demonstration:
         # Set by run(): the market second at which the fast-forward ends, and the clock's speed from then on.
         self._start_s = 0
         self._speed = 1.0
-        self._pay_cut_us = 0
         self._named_ids: set[str] = set()
         self._load = LoadScenario(target, wallet, plan.couriers, has_viewers=show_link is not None)
 
@@ -216,9 +201,15 @@ class Demonstration:
             run.on_standing_decision = disputes.on_standing_decision
 
             rng = np.random.default_rng(seed)
-            load.begin(run, self._draw_shifts(rng), draw_requests(self._city, rng, self._plan.jobs_per_minute))
+            shifts = self._draw_shifts(rng)
+            requests = draw_requests(self._city, rng, self._plan.jobs_per_minute)
+            if self._plan.governs:
+                requests = staging.space_evenly(
+                    requests, self._plan.jobs_per_minute, self._to_market_s(staging.RUSH_AT)
+                )
+            load.begin(run, shifts, requests)
 
-            background_work = [disputes.decide_reviews(), self._change_pay(), self._show_links()]
+            background_work = [disputes.decide_reviews(), self._stage_events(), self._show_links()]
             if clock is not None:
                 background_work.append(clock.run(lambda: [*load.list_waiting(), *disputes.calls]))
             await load.run_until(self._show(stop), *background_work)
@@ -237,8 +228,7 @@ class Demonstration:
         tally = copy(load.run.tally)
         self._watch(market, 1.0)
 
-        end_s = max(market_s - COOL_DOWN_S, WARM_UP_S + MIN_WINDOW_S)
-        window = Window(load.clock.to_unix_us(WARM_UP_S), load.clock.to_unix_us(end_s))
+        window = Window(load.clock.to_unix_us(WARM_UP_S), load.clock.to_unix_us(max(market_s, WARM_UP_S)))
         audit = JobAudit(load.run.acks, market)
         delays = PickupDelays()
         async for job in load.list_jobs():
@@ -256,7 +246,6 @@ class Demonstration:
         return DemoResult(
             market=market,
             window=window,
-            pay_cut_us=self._pay_cut_us,
             placed=placed,
             states=states,
             delays=delays,
@@ -328,53 +317,28 @@ class Demonstration:
             async for _ in load.people.rider(job.client_id).watch(job):
                 pass
 
-    async def _change_pay(self) -> None:
-        """Cut every pay rate, and note when."""
-        plan = self._plan
-        clock = self._load.clock
-        if not plan.governs:
+    def _to_market_s(self, share: float) -> float:
+        """Convert a fraction of the demo's duration to market seconds since the start."""
+        return self._start_s + share * self._plan.seconds * self._speed
+
+    async def _stage_events(self) -> None:
+        if not self._plan.governs:
             return
 
-        await clock.sleep_until(self._start_s + plan.seconds * self._speed * PAY_CUT_AT)
-
         operator = self._load.people.operator()
-        policy = (await operator.policy()).policy
-        for tariff in policy.pays:
-            for rate in ("base", "per_km", "per_minute", "minimum"):
-                setattr(tariff, rate, round((1 - PAY_CUT) * getattr(tariff, rate)))
-        policy.description = f"Pay cut by {PAY_CUT:.0%}"
-        self._pay_cut_us = timestamp_us((await operator.set_policy(policy)).effective_time)
+        for share, change in ((staging.PAY_CUT_AT, staging.cut_pay), (staging.RUSH_AT, staging.begin_rush)):
+            await self._load.clock.sleep_until(self._to_market_s(share))
+            policy = (await operator.policy()).policy
+            change(policy)
+            await operator.set_policy(policy)
 
     def _draw_shifts(self, rng: np.random.Generator) -> Sequence[Shift]:
-        """Draw a shift for each courier. Some start late in the demo's first half, and some end early in its second."""
-        plan = self._plan
-        length_s = plan.seconds * self._speed
-        late_rng = np.random.default_rng([plan.seed, 3_000_000])
-        leave_rng = np.random.default_rng([plan.seed, 2_000_000])
-
+        """Draw each courier's starting point and vehicle. Everyone works throughout."""
         shifts = []
-        for index, home in enumerate(self._city.homes(rng, plan.couriers)):
+        for index, home in enumerate(self._city.homes(rng, self._plan.couriers)):
             has_bicycle = rng.random() < BICYCLE_SHARE
-            vehicle = pb.VEHICLE_TYPE_BICYCLE if has_bicycle else pb.VEHICLE_TYPE_CAR
-
-            begins_s = 0.0
-            if plan.governs and late_rng.random() < LATE_SHARE:
-                begins_s = self._start_s + float(late_rng.uniform(*LATE_START)) * length_s
-            leaves_s = None
-            if plan.governs and leave_rng.random() < LEAVE_SHARE:
-                leaves_s = self._start_s + float(leave_rng.uniform(0.5, 0.98)) * length_s
-
-            shifts.append(
-                Shift(
-                    courier_id=f"courier-{index}",
-                    home=home,
-                    number=index,
-                    profile=pb.CourierProfile(vehicle_type=vehicle),
-                    begins_s=begins_s,
-                    leaves_s=leaves_s,
-                )
-            )
-
+            profile = pb.CourierProfile(vehicle_type=pb.VEHICLE_TYPE_BICYCLE if has_bicycle else pb.VEHICLE_TYPE_CAR)
+            shifts.append(Shift(courier_id=f"courier-{index}", home=home, number=index, profile=profile))
         return shifts
 
     async def _show(self, stop: asyncio.Event) -> None:

@@ -169,8 +169,6 @@ def _format_span(duration: Duration) -> str:
 
 # If more than this fraction of requests go unanswered, the summary warns that the machine is too slow.
 MAX_NO_RESPONSE_SHARE = 0.02
-# If more than this fraction of jobs are unfinished, the summary omits earnings, which would be far too low.
-MAX_UNFINISHED_SHARE = 0.2
 WITH_COURIER = ("assigned", "at_pickup", "picked_up")
 
 
@@ -242,16 +240,13 @@ def describe_result(result: DemoResult, reading: Reading, summary: Mapping[str, 
     in_progress = placed - ended["completed"] - unserved
     yield (
         "Jobs",
-        f"{ended['completed']:,} completed, {unserved:,} not served, {in_progress:,} in progress (not yet paid)",
+        f"{ended['completed']:,} completed, {unserved:,} not served, {in_progress:,} in progress",
     )
     yield from _describe_delay("Rides", "request", result.delays.summarise("ride"))
     yield from _describe_delay("Deliveries", "ready", result.delays.summarise("delivery"))
-    if in_progress > MAX_UNFINISHED_SHARE * placed:
-        yield "Couriers", "Too few jobs have ended to measure pay. Let the demo run longer."
-    else:
-        yield from zip_longest(["Couriers"], describe_evening(reading), fillvalue="")
-        if pay_cut := summary.get("pay_cut"):
-            yield from zip_longest(["Pay cut"], pay_cut, fillvalue="")
+    yield from zip_longest(["Couriers"], describe_evening(reading), fillvalue="")
+    if pay_cut := summary.get("pay_cut"):
+        yield from zip_longest(["Pay cut"], pay_cut, fillvalue="")
     yield (
         "Whole run",
         f"{pluralise(summary['placed'], 'job')}: {summary['lost']:,} lost, {summary['doubled']:,} duplicated",
@@ -346,7 +341,7 @@ def print_summary(
     start = format_time(result.window.start_us, _get_zone(result.market))
     end = format_time(result.window.end_us, _get_zone(result.market))
     console.print(f"\n[bold]{city.name}[/bold], jobs placed from {start} to {end}", highlight=False)
-    console.print("[dim]Excludes the warm-up and jobs placed too late to finish[/dim]")
+    console.print("[dim]Excludes the warm-up[/dim]")
     console.print(f"[dim]{city.source}[/dim]", highlight=False)
 
     table = Table.grid(padding=(0, 2))

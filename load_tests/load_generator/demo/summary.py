@@ -6,10 +6,12 @@ from collections.abc import Iterator, Mapping
 from datetime import tzinfo
 from typing import Any
 
+from dispatcher.core.formatting import pluralise
 from dispatcher.measures import Measures, Reading, Window
+from dispatcher.measures.catalogue.monetisation.price_change import PER_HOUR, compute_price_change
 from dispatcher.measures.declaration import MEASURES
 from dispatcher.measures.report import serialise_window
-from dispatcher.measures.units import format_value
+from dispatcher.measures.units import Unit, format_value
 from services.cli.stored_log import apply_log
 from services.runtime.settings import Settings
 
@@ -34,7 +36,7 @@ async def measure_evening(settings: Settings, window: Window) -> Reading:
 
 def summarise_evening(reading: Reading, zone: tzinfo) -> dict[str, Any]:
     """Return the window and each measure's values, keyed by slug, for ``--json`` output."""
-    values = {slug: MEASURES[slug].value(reading) for slug in SENTENCES}
+    values = {slug: MEASURES[slug].value(reading) for slug in (*SENTENCES, "price_change")}
     return {"window": serialise_window(reading.window, zone), **values}
 
 
@@ -51,18 +53,15 @@ def describe_evening(reading: Reading) -> Iterator[str]:
         yield sentence.format_map(texts)
 
 
-async def describe_pay_cut(settings: Settings, window: Window, cut_us: int) -> list[str]:
-    """Compare earnings and the take rate before and after a pay cut. Figures missing from a period are omitted."""
-    if not window.start_us < cut_us < window.end_us:
+def describe_pay_cut(reading: Reading) -> list[str]:
+    """Describe what the pay cut cost couriers on the same jobs, or nothing if no job has been compared yet."""
+    values = compute_price_change(reading)
+    pay = values.get("pay")
+    if pay is None:
         return []
 
-    periods = Window(window.start_us, cut_us), Window(cut_us, window.end_us)
-    readings = [await measure_evening(settings, period) for period in periods]
-    lines = []
-    for slug, key in (("hourly_earnings_online", "mean"), ("take_rate", "all")):
-        measure = MEASURES[slug]
-        values = [value.get(key) for value in map(measure.value, readings) if isinstance(value, Mapping)]
-        if len(values) == len(periods) and None not in values:
-            before, after = (format_value(value, measure.unit, readings[0].records.policy.currency) for value in values)
-            lines.append(f"{measure.name}: {before} before, {after} after")
-    return lines
+    per_hour = format_value(-(values[PER_HOUR] or 0), Unit.MONEY_AN_HOUR, reading.records.policy.currency)
+    return [
+        f"Couriers got {-pay:.0%} less for the same jobs ({per_hour})",
+        f"Fares changed by {values['fares'] or 0:.0%}; {pluralise(int(values['compared'] or 0), 'job')} compared",
+    ]

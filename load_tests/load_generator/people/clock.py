@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from pathlib import Path
 
 from dispatcher import policy
@@ -28,12 +28,15 @@ LEAD_S = 1.0
 MAX_LEAD_S = 120.0
 
 
-def adapt_policy_to_speed(name: str, speed: float, folder: Path, market_name: str = "") -> str:
+def adapt_policy_to_speed(
+    name: str, speed: float, folder: Path, market_name: str = "", changes: Sequence[str] = ()
+) -> str:
     """Return the ``--policy`` value for a server running at ``speed``, writing adapted presets to ``folder``.
 
     The network and the event loop do not speed up with the market: at speed 90, a 20 s offer timeout lasts just 0.2 s
     of wall-clock time. A preset is therefore given longer timeouts. Its rating window is shortened, and its per-client
-    limits are lifted because one simulated client may represent many. Policy files are used unchanged.
+    limits are lifted because one simulated client may represent many. ``changes`` are further lines of TOML. Policy
+    files are used unchanged.
     """
     if name not in policy.preset_names():
         return name
@@ -45,7 +48,7 @@ def adapt_policy_to_speed(name: str, speed: float, folder: Path, market_name: st
         "jobs.quote_validity": (preset.jobs.quote_validity, QUOTE_S),
     }
 
-    lines = [f'extends = "{name}"', f'ratings.window = "{SIMULATED_RATING_WINDOW_S}s"']
+    lines = [f'extends = "{name}"', *changes, f'ratings.window = "{SIMULATED_RATING_WINDOW_S}s"']
     if market_name:
         lines.append(f'market_name = "{market_name}"')
     for key, (preset_limit, min_wall_s) in limits.items():

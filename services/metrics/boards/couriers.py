@@ -8,6 +8,7 @@ from services.metrics.boards.parts import (
     FEW_COURIERS,
     LABEL_WORDS,
     NO_JOB,
+    NO_PRICE_CHANGE,
     NO_RATING,
     NOBODY_ONLINE,
     PERIOD,
@@ -105,7 +106,7 @@ EARNINGS = Row(
             Unit.MONEY,
             {
                 "{{hours}}": headlines.per_online_hour(
-                    "gig_hours_band_pay_minor", WINDOW, seconds="gig_hours_band_time_seconds", by="hours"
+                    "gig_band_pay_minor", WINDOW, seconds="gig_band_time_seconds", by="hours"
                 )
             },
             empty="Too few couriers were paid in this window. Try a longer period.",
@@ -166,7 +167,54 @@ TIME = Row(
     ),
 )
 
-PAY = Board("gig-pay", "Pay and time", "Courier pay and unpaid work.", (EARNINGS, TIME))
+
+def _compare_prices(side: str) -> str:
+    """Return a query for the relative change in the pay or the fares of the jobs in the sliding window."""
+    own, previous = (f'side="{side}", prices="{prices}"' for prices in ("current", "previous"))
+    return f"{share('gig_price_change_minor', WINDOW, own, previous)} - 1"
+
+
+PRICE_CHANGES = Row(
+    "What did price changes do?",
+    (
+        number(
+            "Change in pay per online hour",
+            "What the same jobs pay per online hour, compared with the prices of seven days ago. Leaves out top-ups.",
+            Unit.MONEY,
+            to_major_units(current("gig_price_change_hourly_minor")),
+            present=("price_change", "pay an hour"),
+            span=Span.PRICES,
+            empty="No recent price changes, or fewer than ten couriers",
+        ),
+        number(
+            "Jobs not compared",
+            "Completed jobs that were handed over, or whose prices didn't come from a tariff.",
+            Unit.COUNT,
+            current("gig_price_change_jobs", 'result="not compared"'),
+            present=("price_change", "not compared"),
+            span=Span.PRICES,
+            empty=NO_PRICE_CHANGE,
+        ),
+        lines(
+            "Change for the same jobs",
+            "Pay and fares of completed jobs, compared with the prices of seven days earlier. Leaves out top-ups.",
+            Unit.SHARE,
+            {"pay": _compare_prices("pay"), "fares": _compare_prices("fares")},
+            present={"pay": ("price_change", "pay"), "fares": ("price_change", "fares")},
+            empty=NO_PRICE_CHANGE,
+        ),
+        stack(
+            "Changes that can't be priced",
+            "Policy parameters that affect pay and changed along with the prices, but are left out of the comparison.",
+            Unit.COUNT,
+            {"{{parameter}}": current("gig_price_change_unpriced", by="parameter")},
+            empty="No such changes in this period",
+        ),
+    ),
+    measures=("price_change",),
+)
+
+PAY = Board("gig-pay", "Pay and time", "Courier pay and unpaid work.", (EARNINGS, PRICE_CHANGES, TIME))
 
 # --- Surge and ratings
 

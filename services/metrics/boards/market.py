@@ -5,9 +5,8 @@ from __future__ import annotations
 from services.metrics.boards import headlines
 from services.metrics.boards.parts import (
     FEW_COURIERS,
+    NO_PRICE_CHANGE,
     NOBODY_ONLINE,
-    NOT_COMPARED,
-    PAY_PER_HOUR,
     PERIOD,
     STATE,
     TOP,
@@ -115,18 +114,12 @@ TREATMENT = Row(
     "How are couriers treated?",
     (
         price_change(
-            "Effect of price changes",
-            "The same jobs at today's prices and at those of seven days ago. Leaves out top-ups, and how people react.",
+            "Change in pay for the same jobs",
+            "Pay at today's prices, compared with those of seven days ago. Leaves out top-ups, and how people react.",
             Unit.SHARE,
-            {
-                "pay": current("gig_price_change_ratio", 'side="pay"'),
-                PAY_PER_HOUR: to_major_units(current("gig_price_change_hourly_minor")),
-                "fares": current("gig_price_change_ratio", 'side="fares"'),
-                NOT_COMPARED: current("gig_price_change_jobs", 'result="not compared"'),
-                "{{parameter}}": current("gig_price_change_unpriced", by="parameter"),
-            },
+            current("gig_price_change_ratio", 'side="pay"'),
             span=Span.PRICES,
-            empty="No price changes in the last seven days",
+            empty=NO_PRICE_CHANGE,
         ),
         number(
             "Average earnings per online hour",
@@ -179,7 +172,6 @@ TREATMENT = Row(
             empty=NOBODY_ONLINE,
         ),
     ),
-    measures=("price_change",),
 )
 
 OVERVIEW = Board("gig-market", "Overview", "Couriers and clients on one screen.", (TREATMENT, SERVICE))

@@ -21,7 +21,7 @@ class PanelKind(Enum):
     LINES = "lines"
     STACK = "stack"
     ALERTS = "alerts"
-    # A sentence on the web page, which fills it from the market's overview, and a line of numbers in Grafana.
+    # A sentence on the web page, which fills it from the market's overview, and a number in Grafana.
     PRICE_CHANGE = "price_change"
 
 
@@ -211,11 +211,8 @@ NO_PROCESS = "No processes are reporting metrics"
 FEW_COURIERS = "Fewer than ten couriers"
 NOBODY_ONLINE = "No couriers online in this period"
 NO_JOB = "No jobs in this period"
+NO_PRICE_CHANGE = "No price changes in the last seven days"
 NO_RATING = "No ratings in this period"
-
-# The legends in a PRICE_CHANGE panel whose values are not shares.
-PAY_PER_HOUR = "pay per online hour"
-NOT_COMPARED = "jobs not compared"
 
 # The two aggregation ranges: the selected period for numbers, and a sliding window for time series.
 PERIOD = "$__range"

@@ -59,24 +59,25 @@ def replay_state(log: Sequence[pb.Event]) -> MarketState:
     return state
 
 
-def find_open_top_ups(log: Sequence[pb.Event]) -> dict[tuple[str, str], float]:
+def find_open_top_ups(log: Sequence[pb.Event], at_us: int = 0) -> dict[tuple[str, str], float]:
     """Return what the market would post if the open jobs were paid so far, and every shift and pay period then ended.
 
-    The keys are the courier and the kind of event.
+    The keys are the courier and the kind of event. ``at_us`` defaults to the time of the last event.
     """
     state = replay_state(log)
+    at_us = at_us or state.time_us
     job_pay = Counter()
-    for job in list_open_jobs(log, state.time_us):
+    for job in list_open_jobs(log, at_us):
         job_pay[job.courier_id] += job.pay
 
     top_ups = {}
     for courier_id in state.couriers:
         unposted = job_pay[courier_id]
-        drafts = Drafts(state, state.time_us)
+        drafts = Drafts(state, at_us)
         if state.is_online(courier_id):
-            end_shift(state, courier_id, "", None, state.time_us, drafts)
+            end_shift(state, courier_id, "", None, at_us, drafts)
         if state.period_end(courier_id) is not None:
-            end_period(state, courier_id, state.time_us, drafts)
+            end_period(state, courier_id, at_us, drafts)
 
         for event in drafts.events:
             kind = event.WhichOneof("body")

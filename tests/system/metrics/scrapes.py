@@ -21,12 +21,16 @@ MARKET = "main"
 def record_pages(log: Sequence[pb.Event], step_us: int) -> list[str]:
     """Return the pages of metrics when the market opens, and then at equal steps that end with the last event."""
     start_us = timestamp_us(log[0].time)
+    return record_pages_at(log, [start_us, *reversed(range(timestamp_us(log[-1].time), start_us, -step_us))])
+
+
+def record_pages_at(log: Sequence[pb.Event], times_us: Sequence[int]) -> list[str]:
     measures = Measures()
     collector = MeasureCollector(lambda: {MARKET: Reading(measures)})
     events = deque(log)
 
     pages = []
-    for now_us in (start_us, *reversed(range(timestamp_us(log[-1].time), start_us, -step_us))):
+    for now_us in times_us:
         while events and timestamp_us(events[0].time) <= now_us:
             measures.apply(events.popleft())
         measures.advance_to(now_us)

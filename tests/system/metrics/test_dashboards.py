@@ -79,6 +79,8 @@ NO_SUCH_EVENTS = {
     "No rejected orders in this period",
     "No areas with three or more lost jobs in an hour",
     "No audit results yet. An operator can run `gig audit` to generate them.",
+    "No waiting jobs in this period",
+    "No such changes in this period",
     "No failed requests in this period",
     "No routing service, or no jobs in this period",
 }

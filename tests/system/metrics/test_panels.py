@@ -147,7 +147,7 @@ def test_a_panel_of_a_gauge_names_the_window_of_its_measure() -> None:
 
 def test_legends_have_words_for_all_labels_but_names() -> None:
     labels = {legend.strip("{}") for panel in DECLARED.values() for legend in panel.queries if "{" in legend}
-    assert labels - {"area", "method", "reason", "version", "role", "vehicle"} == set(LABEL_WORDS)
+    assert labels - {"area", "method", "parameter", "reason", "version", "role", "vehicle"} == set(LABEL_WORDS)
 
 
 # --- Known values

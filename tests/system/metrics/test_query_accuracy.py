@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator
 from copy import copy
+from functools import cache
+from pathlib import Path
 
 import numpy as np
 import pytest
@@ -12,8 +14,11 @@ import pytest
 from dispatcher.core.times import MINUTE_US
 from tests.support.measures import oracle
 from tests.support.measures.days import find_week_end, generate_day
+from tests.support.measures.diary import Posting
+from tests.support.measures.open_work import find_open_top_ups
+from tests.support.measures.rush import SCENARIOS, START_US, TrueEarnings
 from tests.system.metrics.client import PrometheusClient, serve_samples
-from tests.system.metrics.scrapes import format_series, iter_samples, record_pages
+from tests.system.metrics.scrapes import MARKET, format_series, iter_samples, record_pages, record_pages_at
 from tests.system.metrics.stored import DECLARED, RULES, TITLED, queries
 
 SEED = 0
@@ -74,11 +79,35 @@ def check_panels(prometheus: PrometheusClient, market: str, expected: dict[str, 
     assert {name: shown.get(name) for name in expected} == pytest.approx(expected, rel=0.02)
 
 
+@cache
 def select_last(scrapes: int) -> oracle.Part:
-    """Return the end of the day, without the money for earlier work."""
+    """Return the end of the day, without the money for earlier work.
+
+    Prometheus cannot spread a top-up over its shift or pay period, so it counts how the shortfalls grow instead.
+    """
     diary = copy(generate_day(SEED))
-    diary.postings = [row for row in diary.postings if row.event_kind != "operator_acted"]
-    return oracle.select_period(diary, diary.end_us - scrapes * STEP_US + 1)
+    start_us = max(diary.end_us - scrapes * STEP_US, diary.start_us)
+    # Settling a pay period changes the amount due for the jobs in progress, which is money for earlier work.
+    settled = [index for index, event in enumerate(diary.log) if event.HasField("period_settled")]
+
+    def sum_top_ups(events: int, at_us: int = 0) -> float:
+        log = diary.log[:events]
+        posted = sum(
+            event.courier_offline.top_up.minor_units + event.period_settled.top_up.minor_units for event in log
+        )
+        return posted + sum(find_open_top_ups(log, at_us).values())
+
+    top_ups = sum_top_ups(len(diary.log)) - sum_top_ups(
+        sum(event.time.ToMicroseconds() <= start_us for event in diary.log), start_us
+    )
+    if start_us < (settled_us := diary.log[settled[0]].time.ToMicroseconds()):
+        top_ups -= sum_top_ups(settled[-1] + 1) - sum_top_ups(settled[0], settled_us)
+
+    diary.open_top_ups = []
+    diary.postings = [row for row in diary.postings if row.event_kind != "operator_acted" and row.line != "top_up"]
+    part = oracle.select_period(diary, start_us + 1)
+    part.accruals.append(Posting(at_us=0, job_id="", account="courier", holder_id="", line="top_up", amount=top_ups))
+    return part
 
 
 def sum_unpaid(part: oracle.Part) -> Counter[str]:
@@ -188,3 +217,32 @@ def test_the_rule_behind_the_alert_on_unpaid_time_agrees_with_the_oracle(prometh
         for market, (step_s, _) in MARKETS.items()
     }
     assert shares == pytest.approx(expected, rel=0.02)
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_hourly_earnings_are_each_job_s_final_pay_spread_over_the_time_it_took(name: str, tmp_path: Path) -> None:
+    scenario = SCENARIOS[name]
+    log = scenario.replay(tmp_path)
+    truth = TrueEarnings(log)
+    times_us = [START_US + minute * MINUTE_US for minute in range(scenario.minutes.stop)]
+
+    lines = []
+    for minute, page in enumerate(record_pages_at(log, times_us)):
+        for sample in iter_samples(page):
+            series = format_series(sample.name, sample.labels)
+            if sample.name in ("gig_pay_minor", "gig_courier_time_seconds"):
+                series = format_series("gig:totals", sample.labels | {"metric": sample.name})
+            elif sample.name != "gig_currency_minor_units":
+                continue
+            lines.append(f"{series} {sample.value} {END_S + 60 * minute}")
+
+    query, _active = queries(TITLED["Hourly earnings, online vs active"], MARKET, "901s").values()
+    with serve_samples(lines, tmp_path) as client:
+        shown = np.array([client.values(query, str(END_S + 60 * minute))[0] for minute in scenario.minutes])
+
+    true = np.array(
+        [truth.compute_hourly(times_us[max(minute - 15, 0)], times_us[minute]) for minute in scenario.minutes]
+    )
+    error = np.mean(np.abs(100 * shown / true - 1))
+    print(f"{name}: mean error {error:.1%}")
+    assert error < scenario.max_error

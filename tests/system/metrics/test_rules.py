@@ -91,6 +91,13 @@ def pay(*phases: tuple[int, float, int], version: int = 2) -> list[str]:
     ]
 
 
+def repriced(change: float, jobs_compared: int) -> list[str]:
+    return [
+        f'gig_price_change_ratio{{{M}, side="pay"}} {change}x300',
+        f'gig_price_change_jobs{{{M}, result="compared"}} {jobs_compared}x300',
+    ]
+
+
 def unpaid(percent: int, jobs_per_minute: float) -> list[str]:
     times = [f"gig_unpaid_time_seconds{{{M}}} 0+{percent}x300", f"gig_courier_time_seconds{{{M}}} 0+100x300"]
     return [*times, *jobs(completed=total((300, jobs_per_minute)))]
@@ -147,6 +154,8 @@ FIRES: dict[str, tuple[int, list[str], list[str] | None]] = {
     ),
     "OrdersRejected: large market": (5, clients(rejected=7, accepted=13), clients(rejected=5, accepted=15)),
     "OrdersRejected: empty market": (5, clients(rejected=20, accepted=0), clients(rejected=0, accepted=0)),
+    "PayShareFell: a cut for the same jobs": (10, repriced(-0.06, 5), repriced(-0.04, 500)),
+    "PayShareFell: not for a few jobs": (10, repriced(-0.25, 5), repriced(-0.25, 4)),
     "PayShareFell: within 40 min": (130, pay((40, 1, 56)), pay((40, 1, 76))),
     "PayShareFell: small fall after a policy change": (150, pay((60, 1, 68)), pay((60, 1, 68), version=1)),
     "PayShareFell: large fall without one": (170, pay((80, 1, 56), version=1), pay((80, 1, 80), version=1)),
@@ -221,6 +230,11 @@ FIRES: dict[str, tuple[int, list[str], list[str] | None]] = {
         [f"gig_reviews_meaningful_total{{{M}}} 19+0x300", f'gig_reviews_total{{{M}, result="decided"}} 20+0x300'],
     ),
     "ServerDown": (5, ['up{job="gig-dispatch"} 0+0x300'], ['up{job="gig-dispatch"} 1+0x300']),
+    "ServerDown: under another job name, and for hours": (
+        200,
+        ['up{job="taxi", instance="a"} 1x5 0x300', 'gig_build_info{job="taxi", instance="a"} 1x5'],
+        ['up{job="taxi", instance="b"} 1x5 0x300', 'gig_build_info{job="taxi", instance="a"} 1x5'],
+    ),
     "MeasuresMissing": (5, ["up 1+0x300"], [f"gig_policy_version{{{M}}} 1+0x300"]),
     "MarketNotAccepting": (5, [f"gig_market_accepting{{{M}}} 0+0x300"], [f"gig_market_accepting{{{M}}} 1+0x300"]),
     "LogAppendsSlow": (

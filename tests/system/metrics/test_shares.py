@@ -35,6 +35,9 @@ UNBOUNDED = {
     "Take rate",  # wages and top-ups can exceed fares, and pay can be taken back
     "Take rate over time: take rate",
     "Surge pass-through",  # a policy can pay more surge than it charges
+    "Change in pay for the same jobs",  # a cut is negative
+    "Change for the same jobs: pay",
+    "Change for the same jobs: fares",
     "CPU: {{role}}",  # a process can use several cores
 }
 # The logs have no promised times and no process metrics. Each of these divides a part of one counter by the whole.

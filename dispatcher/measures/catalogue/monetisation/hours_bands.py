@@ -167,11 +167,11 @@ def _read_time(reading: Reading) -> Samples:
 
 declare_market_metrics(
     gauge(
-        "gig_hours_band_pay_minor",
+        "gig_band_pay_minor",
         "Courier pay without tips, in minor units. Bands advance together, once ten couriers in each have been paid",
         _read_pay,
         HOURS_LABEL | {"currency": "ISO 4217"},
     ),
-    gauge("gig_hours_band_time_seconds", "Online time for which that pay was earned", _read_time, HOURS_LABEL),
+    gauge("gig_band_time_seconds", "Online time for which that pay was earned", _read_time, HOURS_LABEL),
     accumulator=HoursBands,
 )

@@ -33,8 +33,8 @@ def start_second_week(part_time: int, full_time: int, new: int) -> tuple[Watched
 
 
 def read_bands(market: WatchedMarket) -> dict[str, tuple[float, float]]:
-    pay = market.metric("gig_hours_band_pay_minor")
-    seconds = market.metric("gig_hours_band_time_seconds")
+    pay = market.metric("gig_band_pay_minor")
+    seconds = market.metric("gig_band_time_seconds")
     return {band: (pay[band], seconds[band]) for band in pay if pay[band] or seconds[band]}
 
 
@@ -78,11 +78,11 @@ def test_a_band_that_stays_too_small_is_merged_after_a_day() -> None:
 def test_every_series_changes_by_the_pay_of_at_least_ten_couriers(sizes, chance) -> None:
     market, bands = start_second_week(*sizes)
     everyone = [courier_id for courier_ids in bands.values() for courier_id in courier_ids]
-    last = market.metric("gig_hours_band_pay_minor")
+    last = market.metric("gig_band_pay_minor")
     unreleased = []
     for courier_id in chance.sample(everyone * 2, 2 * len(everyone)):
         unreleased += market.ride(courier_id, seconds=chance.choice([300, 300, 9000]))
-        now = market.metric("gig_hours_band_pay_minor")
+        now = market.metric("gig_band_pay_minor")
         if now == last:
             continue
 
