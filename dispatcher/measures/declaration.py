@@ -157,7 +157,7 @@ class Period(Enum):
     WEEK = "this week"
     LOG = "since the market opened"
     RECENT = "all time, for couriers active in the last five weeks"
-    PRICES = "since the latest price change"
+    PRICES = "since the recent price changes"
     NOW = "at present"
 
 
@@ -190,9 +190,9 @@ class Measure:
     def find_window(self, reading: Reading) -> Window:
         """Return the time window that this measure covers in the given reading."""
         records = reading.records
-        changes = records.price_history.list_changes(records.now_us)
+        changes = records.list_price_changes()
         starts_us = {
-            Period.PRICES: changes[-1].since_us if changes and records.is_weekly else 0,
+            Period.PRICES: changes[0].since_us if changes and records.is_weekly else 0,
             Period.WEEK: records.week_start_us if records.is_weekly else 0,
             Period.NOW: reading.window.end_us,
         }

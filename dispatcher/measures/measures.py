@@ -145,13 +145,17 @@ class Measures:
         self.records.now_us = now_us
 
     def _catch_up(self, now_us: int) -> None:
-        """Process the reminders and week rollovers that have fallen due by ``now_us``."""
+        """Process the reminders, new rates and week rollovers that have fallen due by ``now_us``."""
         records = self.records
         records.opened_us = records.opened_us or now_us
         for kind, reminder in records.pop_due_reminders(now_us):
             self._handle(kind, reminder)
 
-        while now_us >= records.week_end_us:
+        while now_us >= min(records.week_end_us, records.next_rate_us):
+            if records.next_rate_us < records.week_end_us:
+                calendar.start_rates(records)
+                continue
+
             if records.week_end_us:
                 self._handle(WEEK_ENDED, calendar.end_week(records))
             if records.is_weekly:

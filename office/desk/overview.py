@@ -119,14 +119,14 @@ def build_overview(moment: Moment, cell_rows: Sequence[Mapping[str, Any]]) -> di
 
 def _summarise_price_change(reading: Reading) -> dict[str, Any] | None:
     """Describe any recent price changes. Their shares follow from the tariffs, so small markets get them too."""
-    history = reading.records.price_history
-    changes = history.list_changes(reading.records.now_us)
+    records = reading.records
+    changes = records.list_price_changes()
     if not changes:
         return None
 
     return {
         "changes": [{"time": prices.since_us / SECOND, "description": prices.description} for prices in changes],
-        "unpriced": history.list_unpriced(reading.records.now_us),
+        "unpriced": records.price_history.list_unpriced(records.prices_as_of_us),
         "values": to_json_value(compute_price_change(reading)),
     }
 

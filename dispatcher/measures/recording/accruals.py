@@ -14,7 +14,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import replace
 
 from dispatcher.core.times import LATEST_US
 from dispatcher.ledger.journal import compute_included_tax, sum_earnings_with_held
@@ -113,38 +112,40 @@ def estimate_job_top_up(records: Records, job: LiveJob, pay: int, until_us: int)
 # --- Pay floors
 
 
-def open_guarantees(records: Records, courier_id: str) -> None:
+def open_guarantees(records: Records, courier_id: str, now_us: int) -> None:
     """Apply the policy's floors to a courier's shift and pay period, whenever the market's own rules would."""
     policy = records.policy
     courier = records.couriers[courier_id]
+    guarantees = courier.guarantees
     is_working = courier_id in records.online and not courier.is_hourly
     if is_working and policy.has_shift_floor:
-        if floors.SHIFT not in courier.guarantees:  # a new floor covers the whole shift
+        if floors.SHIFT not in guarantees:  # a new floor covers the whole shift
             work = courier.totals_since(courier.at_shift_start)
-            courier.guarantees[floors.SHIFT] = Guarantee(
+            guarantees[floors.SHIFT] = Guarantee(
                 start_us=courier.shift_start_us,
                 online_us=work.online_us + work.outside_us,
                 earned=work.job_pay + work.outside_job_pay,
             )
-        _add_terms(records, courier, floors.SHIFT, courier.shift_start_us, records.now_us)
+        guarantees[floors.SHIFT].add_terms(policy.list_rates(floors.SHIFT, now_us))
 
     if policy.has_period_floor:
-        if is_working and (courier.jobs or policy.period_counts_waiting):
-            courier.guarantees.setdefault(floors.PAY_PERIOD, Guarantee(start_us=records.now_us))
-        if floors.PAY_PERIOD in courier.guarantees:
-            _, end_us = floors.find_pay_period(policy.guarantees.pay_period, records.now_us, policy.zone)
-            _add_terms(records, courier, floors.PAY_PERIOD, records.now_us, end_us - 1)
+        if is_working and (courier.jobs or policy.period_counts_waiting) and floors.PAY_PERIOD not in guarantees:
+            guarantees[floors.PAY_PERIOD] = Guarantee(start_us=now_us)
+        if floors.PAY_PERIOD in guarantees:
+            guarantees[floors.PAY_PERIOD].add_terms(policy.list_rates(floors.PAY_PERIOD, now_us))
 
 
-def _add_terms(
-    records: Records, courier: CourierRecord, settled: pb.SettledBy.ValueType, start_us: int, end_us: int
-) -> None:
-    known = courier.guarantees[settled].terms
-    policy_floors = floors.list_floors_settled_by(settled, records.policy.guarantees)
-    for terms in floors.list_terms_between(policy_floors, start_us, end_us, records.policy.zone):
-        rates = replace(terms, minimum=0)  # a fixed minimum does not pay for any particular time
-        if rates not in known:
-            known.append(rates)
+def change_floors(records: Records, now_us: int) -> None:
+    """Apply new floors or rates to the open shifts and pay periods. Call ``count_couriers_time`` first.
+
+    What they add for the time worked so far is money for earlier work.
+    """
+    with counting_as_earlier(records, None):
+        for courier_id, courier in records.couriers.items():
+            if courier.guarantees or courier_id in records.online:
+                open_guarantees(records, courier_id, now_us)
+                accrue(records, courier)
+    records.next_rate_us = records.policy.find_next_rate_us(now_us)
 
 
 def close_guarantee(records: Records, courier: CourierRecord, settled: pb.SettledBy.ValueType) -> None:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from dispatcher.core.events import EVENT_KINDS, Subject, build_path_reader
 from dispatcher.core.time_zones import find_period_around
 from dispatcher.core.times import DAY_US, WEEK_US
-from dispatcher.measures.recording.accruals import accrue
+from dispatcher.measures.recording.accruals import accrue, change_floors
 from dispatcher.measures.recording.steps import count_time
 from dispatcher.measures.records.couriers import TimeSpent, Totals
 from dispatcher.measures.records.records import Records
@@ -76,12 +76,21 @@ def end_week(records: Records) -> EndedWeek:
     """Close the week that ends at ``week_end_us``, start a new one for every courier, and return the closed week."""
     count_couriers_time(records, records.couriers, records.week_end_us)
 
+    for job in records.jobs.values():
+        job.accrued_at_week_start = job.accrued.pay
     records.week_adjustments.clear()
+
     totals = {}
     for courier_id, courier in records.couriers.items():
         totals[courier_id] = courier.this_week()
         courier.at_week_start = courier.totals()
     return EndedWeek(records.week_end_us, totals)
+
+
+def start_rates(records: Records) -> None:
+    """Apply the pay floor rates that take effect at ``next_rate_us`` to the shifts in progress."""
+    count_couriers_time(records, records.couriers, records.next_rate_us)
+    change_floors(records, records.next_rate_us)
 
 
 def forget_couriers(records: Records) -> None:

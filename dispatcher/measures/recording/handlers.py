@@ -12,6 +12,7 @@ from typing import Any
 from dispatcher.core.times import MINUTE_US, duration_us, occurred_us, timestamp_us
 from dispatcher.measures.recording import jobs
 from dispatcher.measures.recording.accruals import (
+    change_floors,
     close_guarantee,
     count_towards_floors,
     counting_as_earlier,
@@ -61,7 +62,7 @@ def record_courier_online(body: pb.CourierOnline, records: Records) -> None:
     records.distances.begin_shift(number, body.latitude_e7, body.longitude_e7)
     if courier.jobs:
         records.distances.change(number, BUSY)
-    open_guarantees(records, courier_id)
+    open_guarantees(records, courier_id, now_us)
 
 
 def record_courier_break_set(body: pb.CourierBreakSet, records: Records) -> None:
@@ -122,7 +123,7 @@ def record_period_settled(body: pb.PeriodSettled, records: Records) -> None:
         amount = settle_time(records, courier, body, courier.at_period_start)
         courier.spread_pay(amount, courier.at_period_start)
         courier.at_period_start = courier.totals()
-        open_guarantees(records, body.courier_id)
+        open_guarantees(records, body.courier_id, records.now_us)
 
 
 def _catch_up_if_known(records: Records, courier_id: str) -> CourierRecord | None:
@@ -244,14 +245,18 @@ def record_policy_set(body: pb.PolicySet, records: Records) -> None:
         for courier in records.couriers.values():
             courier.under_last_policy = courier.totals_since(courier.at_policy_start)
             courier.at_policy_start = courier.totals()
-            if not records.policy.has_period_floor:  # a new floor does not apply to earlier work
+            # A new floor does not apply to earlier work.
+            if not records.policy.has_period_floor and PAY_PERIOD not in courier.guarantees:
                 courier.at_period_start = courier.totals()
 
     note_prices(records, body.policy)
-    old_guarantees = records.policy.guarantees
+    old_policy = records.policy
     records.policy = extract_policy_parameters(body.policy)
-    if records.policy.guarantees != old_guarantees:
-        _change_floors(records, keeps_terms=body.keeps_terms)
+    if (records.policy.guarantees, records.policy.time_zone) != (old_policy.guarantees, old_policy.time_zone):
+        for courier in () if body.keeps_terms else records.couriers.values():
+            for guarantee in courier.guarantees.values():
+                guarantee.terms.clear()
+        change_floors(records, records.now_us)
     records.distances.planar = records.policy.planar
     record_milestone(body, records)
 
@@ -260,17 +265,6 @@ def record_policy_set(body: pb.PolicySet, records: Records) -> None:
     if not records.couriers:
         records.week_start_us, _ = find_week(records, records.now_us)
     records.set_next_due()
-
-
-def _change_floors(records: Records, *, keeps_terms: bool) -> None:
-    """Apply new floors to the open shifts and pay periods. What they add for the time worked so far is not current."""
-    for courier_id, courier in records.couriers.items():
-        if courier.guarantees or courier_id in records.online:
-            with counting_as_earlier(records, courier):
-                if not keeps_terms:
-                    for guarantee in courier.guarantees.values():
-                        guarantee.terms.clear()
-                open_guarantees(records, courier_id)
 
 
 def record_milestone(_body: object, records: Records) -> None:

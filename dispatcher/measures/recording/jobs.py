@@ -124,7 +124,7 @@ def record_job_cancelled(body: pb.JobCancelled, records: Records) -> None:
         end_job(records, body.job_id, "quote_cancelled")
         return
 
-    settle_job(records, job, body.postings)
+    settle_job(records, job, body)
     take_from_courier(records, body.job_id, job, occurred_us(body, records.now_us))
     end_job(records, body.job_id, "cancelled")
 
@@ -201,6 +201,7 @@ def record_offer_answered(body: pb.OfferAnswered, records: Records) -> None:
 
         job.courier_id = courier_id
         job.offer_id = offer_id
+        job.accepted_us = now_us
         job.pickup_metres, pay, trip_us = job.offers[offer_id]
         job.offers.clear()
         job.expected_pickup_us, job.expected_dropoff_us = expected_us.get(job_id, (0, 0))
@@ -213,7 +214,7 @@ def record_offer_answered(body: pb.OfferAnswered, records: Records) -> None:
 
     courier.moved_us = now_us
     if records.policy.has_period_floor and PAY_PERIOD not in courier.guarantees:
-        open_guarantees(records, courier_id)
+        open_guarantees(records, courier_id, now_us)
 
 
 # --- Progress
@@ -240,7 +241,7 @@ def record_job_picked_up(body: pb.JobPickedUp, records: Records) -> None:
 def record_job_completed(body: pb.JobCompleted, records: Records) -> None:
     job = records.jobs[body.job_id]
     job.ended_us = occurred_us(body, records.now_us)
-    settle_job(records, job, body.postings)
+    settle_job(records, job, body)
 
     courier = move_to_phase(records, body.courier_id, body.job_id, WAITING, job.ended_us)
     if records.is_in_window:
@@ -255,7 +256,7 @@ def record_job_completed(body: pb.JobCompleted, records: Records) -> None:
 
 def record_job_released(body: pb.JobReleased, records: Records) -> None:
     job = records.jobs[body.job_id]
-    settle_job(records, job, body.postings)
+    settle_job(records, job, body)
     take_from_courier(records, body.job_id, job, occurred_us(body, records.now_us))
 
     job.state = "queued"
@@ -273,7 +274,7 @@ def record_job_handed_over(body: pb.JobHandedOver, records: Records) -> None:
     Once the job is offered again, its distance and base pay cover only the next courier's part of the trip.
     """
     job = records.jobs[body.job_id]
-    settle_job(records, job, body.postings, keeps_fare=True)
+    settle_job(records, job, body, keeps_fare=True)
     if job.price_effect:
         job.price_effect = JobEffect(job.price_effect.versions)
     take_from_courier(records, body.job_id, job, records.now_us)
@@ -281,7 +282,7 @@ def record_job_handed_over(body: pb.JobHandedOver, records: Records) -> None:
 
 def record_job_failed(body: pb.JobFailed, records: Records) -> None:
     job = records.jobs[body.job_id]
-    settle_job(records, job, body.postings)
+    settle_job(records, job, body)
     take_from_courier(records, body.job_id, job, occurred_us(body, records.now_us))
     end_job(records, body.job_id, "failed")
 

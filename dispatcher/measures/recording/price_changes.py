@@ -1,4 +1,4 @@
-"""Price each job under the prices of a week ago too, which shows a price change apart from surge, demand and supply."""
+"""Price each job under the prices before the recent changes too, so that demand and supply do not blur the effect."""
 
 from __future__ import annotations
 
@@ -24,15 +24,15 @@ def note_prices(records: Records, policy: pb.Policy) -> None:
         return
 
     last = history.prices[-1]
-    has_changed, new.unpriced = classify_pay_changes(last.policy, policy)
+    has_changed, unpriced = classify_pay_changes(last.policy, policy)
+    history.unpriced_us |= dict.fromkeys(unpriced, records.now_us)
     if not has_changed:
         last.policy = new.policy
-        last.unpriced = sorted({*last.unpriced, *new.unpriced})
         return
 
     if policy.description != last.policy.description:
         new.description = policy.description
-    history.prices = [*history.prices[-1 - len(history.list_changes(records.now_us)) :], new]
+    history.add(new, records.prices_as_of_us)
     history.time_at_change = records.work.sum_time()
     for courier in records.couriers.values():
         courier.time_at_price_change = courier.time.sum_time()
@@ -45,12 +45,12 @@ def note_client_tariff(records: Records, tariff: pb.ClientTariff) -> None:
 def find_effect(records: Records, job: pb.Job) -> JobEffect | None:
     """Return what the recent price changes do to a job, or None if it was not priced after any of them."""
     history = records.price_history
-    changes = history.list_changes(records.now_us)
+    changes = records.list_price_changes()
     own = next((prices for prices in reversed(changes) if prices.version <= job.policy_version), None)
     if own is None:
         return None
 
-    baseline = history.prices[-1 - len(changes)]
+    baseline = history.prices[0]
     versions = own.version, baseline.version
     tariff = history.client_fares.get(job.client_id) if job.tariff_version else pb.Policy()
     is_handed_over = any(stop.purpose == pb.STOP_PURPOSE_HANDOVER for stop in job.stops)
@@ -83,12 +83,16 @@ def compare_job(
 
     # On a server, jobs at newer prices replace the earlier ones, which would dilute a large change after a small one.
     history = records.price_history
-    if records.is_weekly and effect.versions > history.latest.versions:
-        history.latest = Comparison()
+    if not history.latest.versions[0] or (records.is_weekly and effect.versions > history.latest.versions):
+        history.latest = history.latest.restart(history.time_at_change, effect.versions)
     if courier.price_change is None or (records.is_weekly and effect.versions > courier.price_change.versions):
-        courier.price_change = Comparison()
+        courier.price_change = (courier.price_change or Comparison()).restart(
+            courier.time_at_price_change, effect.versions
+        )
 
     for totals in (history.total, history.latest, courier.price_change):
+        if not records.is_weekly or effect.versions[1] == totals.versions[1]:
+            totals.pay_difference += effect.pay
         if records.is_weekly and totals is not history.total and effect.versions < totals.versions:
             continue
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dispatcher.core.times import HOUR_US, SECOND
+from dispatcher.core.times import HOUR_US, SECOND, occurred_us
 from dispatcher.measures.recording.accruals import count_towards_floors, set_accrued
 from dispatcher.measures.records.accruals import NOTHING, JobAmounts
 from dispatcher.measures.records.couriers import (
@@ -20,6 +20,8 @@ from dispatcher.measures.records.records import Records
 from dispatcher.pricing.floors import counts_only_jobs
 from dispatcher.pricing.tariffs import div_round_half_up
 from gig.v1 import pb
+
+JobEnding = pb.JobCompleted | pb.JobCancelled | pb.JobFailed | pb.JobReleased | pb.JobHandedOver
 
 # --- Courier time by phase
 
@@ -222,12 +224,13 @@ def settle(records: Records, postings: pb.Postings, job_id: str = "") -> Payment
     return payment
 
 
-def settle_job(records: Records, job: LiveJob, postings: pb.Postings, *, keeps_fare: bool = False) -> None:
+def settle_job(records: Records, job: LiveJob, body: JobEnding, *, keeps_fare: bool = False) -> None:
     """Replace a job's accruals with its postings. With ``keeps_fare``, the fare stays accrued for the next courier."""
     amounts = job.accrual.compute_amounts(records.now_us) if keeps_fare and job.accrual else NOTHING
     job.accrual = None
     set_accrued(records, job, JobAmounts(net_fare=amounts.net_fare) if records.is_in_window else NOTHING)
 
+    postings = body.postings
     payment = settle(records, postings)
     job.net_fare = payment.fare - payment.tax
     job.pay += payment.pay  # some of it may already have been paid at a handover
@@ -238,6 +241,14 @@ def settle_job(records: Records, job: LiveJob, postings: pb.Postings, *, keeps_f
             courier.job_pay += payment.pay
         else:
             courier.outside_job_pay += payment.pay
+
+    if job.accepted_us < records.week_start_us and (courier := records.couriers.get(job.courier_id)):
+        # Now that the job's pay and length are known, last week gets its true part instead of the estimate.
+        length_us = max(occurred_us(body, records.now_us), records.week_start_us) - job.accepted_us
+        pay = payment.pay if records.is_in_window else 0
+        courier.at_week_start.earned += pay * (records.week_start_us - job.accepted_us) // length_us
+        courier.at_week_start.accrued_job_pay -= job.accrued_at_week_start
+        job.accrued_at_week_start = 0
 
 
 def settle_time(

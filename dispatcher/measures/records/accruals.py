@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -72,6 +73,9 @@ class Guarantee:
     loaded_metres: int = 0
     earned: int = 0
     accrued: int = 0
+
+    def add_terms(self, new_terms: Iterable[floors.Terms]) -> None:
+        self.terms += [terms for terms in new_terms if terms not in self.terms]
 
     def compute_shortfall(self, unposted_pay: int) -> int:
         """Return the top-up that the work so far would get, if ``unposted_pay`` were posted first."""

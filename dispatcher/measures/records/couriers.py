@@ -333,7 +333,9 @@ class CourierRecord:
 
     def sum_work(self, since: Totals) -> Totals:
         """Return ``totals_since`` with the open accruals in ``earned``, as a figure per hour needs it."""
-        return replace(self.totals_since(since), earned=self.sum_earnings(since))
+        work = self.totals_since(since)
+        work.earned = self.sum_earnings(since)
+        return work
 
     def under_both_policies(self) -> tuple[Totals, Totals]:
         """Return the work done under the previous policy and under the current one."""

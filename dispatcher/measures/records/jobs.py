@@ -63,6 +63,7 @@ class LiveJob:
         on_job_us: The time spent on the job after pickup. If a courier has several jobs, only one accrues time.
         accrual: How the pay and the fare accrue, while a courier has the job.
         accrued: How much of them is in ``MoneyTotals.accrued``.
+        accrued_at_week_start: The pay in ``accrued`` when this week started.
         price_effect: What recent price changes do to the job, if it was priced after any.
     """
 
@@ -94,9 +95,11 @@ class LiveJob:
     at_pickup_us: int = 0
     unpaid_waiting_us: int = 0
     on_job_us: int = 0
+    accepted_us: int = 0
     picked_up_us: int = 0
     accrual: JobAccrual | None = None
     accrued: JobAmounts = NOTHING
+    accrued_at_week_start: int = 0
     price_effect: JobEffect | None = None
     # Set when the job ends. The fare excludes tax, and the pay excludes tips.
     ended_us: int = 0

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from datetime import date
+from functools import lru_cache
 from typing import Annotated
 from zoneinfo import ZoneInfo
 
 from pydantic import PlainSerializer, PlainValidator
 
-from dispatcher.core.time_zones import to_local_day
-from dispatcher.core.times import HOUR_US
+from dispatcher.core.time_zones import day_start_us, to_local_day
+from dispatcher.core.times import HOUR_US, LATEST_US
 from dispatcher.policy.defaults import by_vehicle, get_policy_time_zone, half_life_s
 from dispatcher.pricing import floors
 from gig.v1 import pb
@@ -69,6 +71,32 @@ class PolicyParameters:
         today = str(to_local_day(at_us, self.zone))
         first_day = max((day for day in self.hourly_floors if day <= today), default="")
         return self.hourly_floors.get(first_day, 0)
+
+    def list_rates(self, settled: pb.SettledBy.ValueType, at_us: int) -> tuple[floors.Terms, ...]:
+        """Return the rates that accrue at ``at_us`` for a shift or a pay period."""
+        return _list_rates(self.guarantees.SerializeToString(), self.time_zone, settled, at_us)
+
+    def find_next_rate_us(self, after_us: int) -> int:
+        """Return when the next rate of a shift's floor takes effect, or LATEST_US."""
+        today = str(to_local_day(after_us, self.zone))
+        shift_floors = floors.list_floors_settled_by(floors.SHIFT, self.guarantees)
+        days = [rate.first_day for floor in shift_floors for rate in floor.rates if rate.first_day > today]
+        return day_start_us(date.fromisoformat(min(days)), self.zone) if days else LATEST_US
+
+
+@lru_cache(4)  # a change of floors asks for every courier
+def _list_rates(
+    guarantees: bytes, time_zone: str, settled: pb.SettledBy.ValueType, at_us: int
+) -> tuple[floors.Terms, ...]:
+    policy = pb.Policy.FromString(guarantees)
+    zone = ZoneInfo(time_zone)
+    last_us = at_us
+    if settled == floors.PAY_PERIOD:  # the highest rate in a pay period applies to all of it
+        last_us = floors.find_pay_period(policy.pay_period, at_us, zone)[1] - 1
+
+    # A fixed minimum does not pay for any particular time.
+    all_terms = floors.list_terms_between(floors.list_floors_settled_by(settled, policy), at_us, last_us, zone)
+    return tuple(replace(terms, minimum=0) for terms in all_terms)
 
 
 def _compute_hourly_floors(policy: pb.Policy) -> dict[str, int]:

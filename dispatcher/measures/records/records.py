@@ -10,11 +10,12 @@ from typing import Annotated
 
 from pydantic import PlainSerializer, PlainValidator
 
+from dispatcher.core.times import LATEST_US
 from dispatcher.measures.records.couriers import STATES, Corrections, CourierRecord
 from dispatcher.measures.records.distance_tracker import DistanceTracker
 from dispatcher.measures.records.jobs import LiveJob, MoneyTotals, Offers
 from dispatcher.measures.records.policy_parameters import PolicyParameters
-from dispatcher.measures.records.price_history import PriceHistory
+from dispatcher.measures.records.price_history import PriceHistory, Prices
 from dispatcher.measures.records.window import WHOLE_LOG, Window
 from dispatcher.measures.records.work_time import WorkTime
 from geo.positions.cells import AREA_RESOLUTION, cell_at, cell_centre
@@ -88,7 +89,8 @@ class Records:
         outside_ids: The IDs of jobs, reviews and pay adjustments that started outside the window.
         events_outside: The number of events that do not belong to the window.
         opened_us: The time of the first event.
-        next_due_us: When the week ends or the next reminder is due, whichever comes first.
+        next_due_us: When the week ends, a rate starts or the next reminder is due, whichever comes first.
+        next_rate_us: When the next rate of a shift's pay floor takes effect.
         ended: The IDs of the jobs ended by the current event. Their records are deleted once it has been handled.
         couriers: The records of couriers who have been online in the last five weeks.
         online: Maps each online courier's ID to the start of their shift.
@@ -110,6 +112,7 @@ class Records:
     opened_us: int = 0
     now_us: int = 0
     next_due_us: int = 0
+    next_rate_us: int = LATEST_US
     week_start_us: int = 0
     week_end_us: int = 0
     policy: PolicyParameters = field(default_factory=PolicyParameters)
@@ -142,6 +145,14 @@ class Records:
         """The hourly pay floor in minor units, as of now or the end of the window, whichever is earlier."""
         return self.policy.get_floor_per_hour(min(self.now_us, self.window.end_us))
 
+    @property
+    def prices_as_of_us(self) -> int:
+        """The time that decides which price changes are recent. A window compares all its jobs with one baseline."""
+        return self.now_us if self.is_weekly else min(self.now_us, self.window.start_us)
+
+    def list_price_changes(self) -> list[Prices]:
+        return self.price_history.list_changes(self.prices_as_of_us)
+
     def count_jobs_by_state(self) -> Counter[str]:
         """Return job counts by state, covering both live jobs and all the jobs in the window that have ended."""
         return Counter(job.state for job in self.jobs.values()) + self.jobs_ended
@@ -169,7 +180,7 @@ class Records:
 
     def set_next_due(self) -> None:
         reminder_times_us = [reminders[0].due_us for reminders in self.reminders.values() if reminders]
-        self.next_due_us = min([self.week_end_us, *reminder_times_us])
+        self.next_due_us = min([self.week_end_us, self.next_rate_us, *reminder_times_us])
 
     def rename(self, person_id: str, pseudonym: str) -> None:
         """Replace an erased person's ID with their pseudonym, preserving the order of all entries."""

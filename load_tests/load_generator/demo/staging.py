@@ -5,8 +5,10 @@ Around the cut, everything else stays the same, so that the dashboards show the 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+import math
+from collections.abc import Iterator
 from dataclasses import replace
+from itertools import islice
 
 from dispatcher.core.times import SECOND
 from dispatcher.pricing.surge import NO_SURGE_PERCENT
@@ -22,6 +24,8 @@ RUSH_AT = 0.8
 # The demand during the rush hour, relative to the time before it.
 RUSH_DEMAND = 1.6
 RUSH_CAP_PERCENT = 250
+# Two consecutive Fibonacci numbers: stepping through a sorted batch by this stride samples it evenly at every scale.
+BATCH, STRIDE = 987, 610
 
 
 def cut_pay(policy: pb.Policy) -> None:
@@ -40,10 +44,17 @@ def begin_rush(policy: pb.Policy) -> None:
         policy.description = "Rush hour, surge on"
 
 
-def space_evenly(requests: Iterable[Request], jobs_per_minute: float, rush_s: float) -> Iterator[Request]:
-    """Yield the requests at equal intervals, which get shorter from market second ``rush_s`` on."""
+def _mix_evenly(requests: Iterator[Request]) -> Iterator[Request]:
+    """Reorder an endless stream, so that every few minutes have the same mix of job kinds and trip lengths."""
+    while True:
+        batch = sorted(islice(requests, BATCH), key=lambda r: (r.kind, math.dist(r.places[:2], r.places[2:])))
+        yield from (batch[index * STRIDE % BATCH] for index in range(BATCH))
+
+
+def space_evenly(requests: Iterator[Request], jobs_per_minute: float, rush_s: float) -> Iterator[Request]:
+    """Yield a steady mix of requests at equal intervals, which get shorter from market second ``rush_s`` on."""
     at_s = 0.0
-    for request in requests:
+    for request in _mix_evenly(requests):
         at_s += 60 / jobs_per_minute / (RUSH_DEMAND if at_s >= rush_s else 1)
         shift_us = round(at_s * SECOND) - request.at_us
         yield replace(

@@ -48,9 +48,17 @@ function describeFares({ fares }) {
   return fares < 0 ? gettext("clients pay {share} less", { share }) : gettext("clients pay {share} more", { share });
 }
 
+/** Describe the effect on all jobs since the earlier prices, which stays visible after a change is undone. */
+function describeTotal(minorUnits) {
+  const amount = money(Math.abs(minorUnits), market.currency);
+  return minorUnits < 0
+    ? gettext("In total, couriers have earned {amount} less so far.", { amount })
+    : gettext("In total, couriers have earned {amount} more so far.", { amount });
+}
+
 /** Return the tile's paragraphs for the overview's `price_change`. */
 export function describePriceChange({ changes, unpriced, values }) {
-  const { compared = 0, "not compared": skipped = 0 } = values;
+  const { compared = 0, "not compared": skipped = 0, "pay in total": total } = values;
   const names = nameChanges(changes);
   const headline = compared
     ? gettext("Since {changes}: {pay}, and {fares}.", {
@@ -60,12 +68,13 @@ export function describePriceChange({ changes, unpriced, values }) {
       })
     : gettext("Since {changes}: no completed jobs to compare yet.", { changes: names });
 
-  const limits = [
+  const details = [
+    total && describeTotal(total),
     gettext("Leaves out top-ups. Jobs compared: {compared}. Jobs that couldn’t be compared: {skipped}.", {
       compared,
       skipped,
     }),
     unpriced.length > 0 && gettext("Can’t price the changes to {parameters}.", { parameters: list.format(unpriced) }),
   ];
-  return [el("strong", {}, headline), el("p", { class: "quiet" }, limits.filter(Boolean).join(" "))];
+  return [el("strong", {}, headline), el("p", { class: "quiet" }, details.filter(Boolean).join(" "))];
 }

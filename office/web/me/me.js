@@ -44,7 +44,7 @@ const MEANINGS = {
   hourly_earnings_engaged: gettext("Excludes time spent waiting for jobs"),
   net_hourly_earnings: gettext("Earnings per hour online, after driving costs"),
   floor_top_up: gettext("Extra pay from earnings guarantees"),
-  price_change: gettext("Your jobs at today’s prices, compared with the prices a week ago. Leaves out top-ups."),
+  price_change: gettext("Your jobs at today’s prices, compared with the earlier prices. Leaves out top-ups."),
   offer_frequency: gettext("How often you get job offers"),
   displaced_risk: gettext("Unpaid time caused by other people’s delays or cancellations"),
   unpaid_commanded_time: gettext("How much of your time answering offers, doing jobs or queuing was unpaid"),
@@ -358,10 +358,23 @@ async function loadStanding() {
   $("standing").replaceChildren(...decision.withQuotations(standing.sentence));
 }
 
+/** Tell the courier what recent price changes have done to their own pay. */
+function showPriceChange(measures, currency) {
+  const parts = measures.find(({ slug }) => slug === "price_change")?.values;
+  const total = Number(parts?.find(({ name }) => name === "pay in total")?.minorUnits ?? 0);
+  const amount = money(Math.abs(total), currency);
+  $("price-change").hidden = !total;
+  $("price-change").textContent =
+    total < 0
+      ? gettext("Prices changed recently. Your jobs have paid {amount} less as a result, before top-ups.", { amount })
+      : gettext("Prices changed recently. Your jobs have paid {amount} more as a result, before top-ups.", { amount });
+}
+
 async function loadMeasures() {
   const response = await ask("TransparencyService/GetMyMeasures", { courierId: me });
   const { measures = [], time, currencyCode, currencyDigits, guarantees } = response;
   const currency = { code: currencyCode, digits: currencyDigits ?? 0 };
+  showPriceChange(measures, currency);
   const starts = measures.flatMap((measure) => (measure.values ?? []).map((part) => part.startTime));
   const [start] = starts.sort((first, second) => epoch(first) - epoch(second));
   $("measures-window").textContent = start

@@ -179,7 +179,7 @@ PRICE_CHANGES = Row(
     (
         number(
             "Change in pay per online hour",
-            "What the same jobs pay per online hour, compared with the prices of seven days ago. Leaves out top-ups.",
+            "What the same jobs pay per online hour, compared with the earlier prices. Leaves out top-ups.",
             Unit.MONEY,
             to_major_units(current("gig_price_change_hourly_minor")),
             present=("price_change", "pay an hour"),
@@ -197,7 +197,7 @@ PRICE_CHANGES = Row(
         ),
         lines(
             "Change for the same jobs",
-            "Pay and fares of completed jobs, compared with the prices of seven days earlier. Leaves out top-ups.",
+            "Pay and fares of completed jobs, compared with the earlier prices. Leaves out top-ups.",
             Unit.SHARE,
             {"pay": _compare_prices("pay"), "fares": _compare_prices("fares")},
             present={"pay": ("price_change", "pay"), "fares": ("price_change", "fares")},

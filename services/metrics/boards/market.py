@@ -115,7 +115,8 @@ TREATMENT = Row(
     (
         price_change(
             "Change in pay for the same jobs",
-            "Pay at today's prices, compared with those of seven days ago. Leaves out top-ups, and how people react.",
+            "Pay at today's prices, compared with those before the last seven days' changes. Leaves out top-ups, "
+            "and how people react.",
             Unit.SHARE,
             current("gig_price_change_ratio", 'side="pay"'),
             span=Span.PRICES,

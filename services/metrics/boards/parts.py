@@ -52,7 +52,7 @@ class Span(Enum):
     WEEK = "this week"
     RECENT = "all time, recently active couriers"
     LOG = "all time"
-    PRICES = "since the latest price change"
+    PRICES = "since the recent price changes"
 
 
 # Display text for legends such as "{{cause}}", by label and value. Other labels contain names, which are shown as is.

@@ -69,7 +69,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.market }}: couriers get {{ $value | humanizePercentage }} less than usual for the same jobs or fares"
+          summary: "{{ $labels.market }}: couriers' pay for comparable work fell by {{ $value | humanizePercentage }}"
           description: "Pay was cut, or couriers get less of each fare than they did over the last week. Check the effect of price changes on the Overview dashboard."
           runbook_url: "{{ $externalLabels.page }}/runbook#PayShareFell"
       - alert: AuditFinding

@@ -76,7 +76,7 @@ def test_a_server_measures_earnings_in_the_local_week_and_the_rest_since_its_sta
     reading = read_as_server(seed)
     found = values(reading)
 
-    assert not oracle.list_disagreements(found, oracle.select_period(day, find_week_end(seed)), WEEKLY)
+    assert not oracle.list_disagreements(found, oracle.select_week(day, find_week_end(seed)), WEEKLY)
     assert not oracle.list_disagreements(found, oracle.select_period(day), oracle.MEASURES.keys() - WEEKLY)
     windows = {measure.find_window(reading) for measure in CATALOGUE if measure.slug in WEEKLY}
     assert windows == {Window(find_week_end(seed), day.end_us)}

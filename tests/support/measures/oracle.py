@@ -19,7 +19,7 @@ import pytest
 from dispatcher.core.messages import value_name
 from gig.v1 import pb
 from tests.support.measures.diary import AT_PICKUP, EN_ROUTE, ON_JOB, PHASES, WAITING, Diary, Job, Offer, Posting, Span
-from tests.support.measures.open_work import list_open_jobs
+from tests.support.measures.open_work import JOB_ENDS, list_open_jobs
 
 FOREVER_US = 2**62
 MIN_PEOPLE = 10
@@ -75,6 +75,37 @@ def select_period(diary: Diary, start_us: int = 0, end_us: int = FOREVER_US) -> 
     part = _build_part(diary, start_us, end_us, lambda at_us, _job_id: start_us <= at_us < end_us, spans, divide_top_up)
     part.accruals.extend(_list_job_accruals(diary, min(end_us, diary.end_us)))
     part.accruals.extend(replace(row, amount=-row.amount) for row in _list_job_accruals(diary, start_us))
+    return part
+
+
+def select_week(diary: Diary, start_us: int) -> Part:
+    """Return the rest of the day. An earlier job that has ended counts by its real length, as in a server's week."""
+    part = select_period(diary, start_us)
+    still_open = {job.job_id for job in list_open_jobs(diary.log, diary.end_us)}
+    for job in list_open_jobs(diary.log, start_us):
+        if job.job_id in still_open:
+            continue
+        accepted_us = max(at_us for at_us in diary.jobs[job.job_id].accepted_us if at_us < start_us)
+        event = next(
+            event
+            for event in diary.log
+            if event.time.ToMicroseconds() >= start_us
+            and event.WhichOneof("body") in JOB_ENDS
+            and getattr(event, event.WhichOneof("body")).job_id == job.job_id
+        )
+        body = getattr(event, event.WhichOneof("body"))
+        end_us = body.occurred.time.ToMicroseconds() or event.time.ToMicroseconds()
+        pay = sum(
+            leg.minor_units
+            for leg in body.postings.legs
+            if leg.account == pb.ACCOUNT_COURIER and leg.line != pb.PRICE_LINE_KIND_EXPENSE
+        )
+        earlier = pay * min((start_us - accepted_us) / (end_us - accepted_us), 1)
+        part.accruals.append(
+            Posting(
+                at_us=0, job_id="", account="courier", holder_id=job.courier_id, line="base", amount=job.pay - earlier
+            )
+        )
     return part
 
 

@@ -188,7 +188,7 @@ def test_panels_agree_with_the_oracle_over_a_period(prometheus: PrometheusClient
 @each_market
 def test_panels_that_compare_couriers_agree_with_the_oracle(prometheus: PrometheusClient, market: str) -> None:
     day = oracle.select_period(generate_day(SEED))
-    week = oracle.select_period(day.diary, find_week_end(SEED))
+    week = oracle.select_week(day.diary, find_week_end(SEED))
 
     expected = {
         "Median earnings per online hour": oracle.compute_hourly_earnings(week)["p50"] / 100,

@@ -19,7 +19,7 @@ from dispatcher.measures.declaration import Samples, declare_market_metrics, gau
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.recording.accruals import accrue
 from dispatcher.measures.recording.calendar import EndedWeek
-from dispatcher.measures.records.couriers import Totals
+from dispatcher.measures.records.couriers import NO_WORK, CourierRecord
 from dispatcher.measures.records.records import Records
 from gig.v1 import pb
 
@@ -39,11 +39,11 @@ HOURS_LABEL = {"hours": f"hours online in the previous week: {', '.join(BANDS)},
 
 @dataclass(slots=True)
 class Member:
-    """A courier's band for this week, and how much of this week's work has been added to it."""
+    """A courier's band for this week, and their all-time totals when they last contributed to it."""
 
     band: int
-    earned: int = 0
-    online_us: int = 0
+    earned: int
+    online_us: int
 
 
 @dataclass(slots=True)
@@ -76,46 +76,47 @@ class HoursBands:
     @on("courier_online")
     def join(self, body: pb.CourierOnline, records: Records) -> None:
         if records.is_weekly and body.courier_number not in self.members:
-            has_worked = records.couriers[body.courier_id].time.online_us > 0
-            self._add_member(body.courier_number, bisect_right(BAND_STARTS_US, 0) if has_worked else NEW)
+            courier = records.couriers[body.courier_id]
+            self._add_member(courier, bisect_right(BAND_STARTS_US, 0) if courier.time.online_us else NEW)
 
     @on("job_completed", "courier_offline")
     def add_work(self, body: pb.JobCompleted | pb.CourierOffline, records: Records) -> None:
         courier = records.couriers[body.courier_id]
         if courier.number in self.members:
             accrue(records, courier)
-            self._add(courier.number, courier.this_week())
+            self._add(courier)
             self._release(records.now_us)
 
     @on(WEEK_ENDED)
     def assign_bands(self, week: EndedWeek, records: Records) -> None:
-        weeks = {records.couriers[courier_id].number: work for courier_id, work in week.totals.items()}
-        for number in self.members.keys() & weeks.keys():
-            self._add(number, weeks[number])
+        for courier in records.couriers.values():
+            if courier.number in self.members:
+                self._add(courier)
         self._release(week.end_us)
 
         self.members.clear()
         self.sizes = [0] * len(BANDS)
         for courier_id, work in week.totals.items():
             if records.is_weekly and (work.online_us > 0 or courier_id in records.online):
-                self._add_member(records.couriers[courier_id].number, bisect_right(BAND_STARTS_US, work.online_us))
+                self._add_member(records.couriers[courier_id], bisect_right(BAND_STARTS_US, max(work.online_us, 0)))
 
-    def _add_member(self, number: int, band: int) -> None:
-        self.members[number] = Member(band)
+    def _add_member(self, courier: CourierRecord, band: int) -> None:
+        self.members[courier.number] = Member(band, *_sum_work(courier))
         self.sizes[band] += 1
 
-    def _add(self, number: int, week: Totals) -> None:
-        """Add what a courier has done since they last contributed, given their totals for the week."""
-        member = self.members[number]
+    def _add(self, courier: CourierRecord) -> None:
+        """Add what a courier has done since they last contributed."""
+        earned, online_us = _sum_work(courier)
+        member = self.members[courier.number]
         pending = self.pending[member.band]
         paid_numbers = pending.paid_numbers
-        if week.earned > member.earned and len(paid_numbers) < MIN_GROUP and number not in paid_numbers:
-            paid_numbers.append(number)
+        if earned > member.earned and len(paid_numbers) < MIN_GROUP and courier.number not in paid_numbers:
+            paid_numbers.append(courier.number)
 
-        pending.earned += week.earned - member.earned
-        pending.online_us += week.online_us - member.online_us
-        member.earned = week.earned
-        member.online_us = week.online_us
+        pending.earned += earned - member.earned
+        pending.online_us += online_us - member.online_us
+        member.earned = earned
+        member.online_us = online_us
 
     def _release(self, now_us: int) -> None:
         """Release all bands together, unless they are too small even if merged, or one is worth waiting for."""
@@ -138,6 +139,10 @@ class HoursBands:
                 self.online_us[label] += self.pending[band].online_us
         self.pending = [Pending() for _ in BANDS]
         self.waiting_since_us = 0
+
+
+def _sum_work(courier: CourierRecord) -> tuple[int, int]:
+    return courier.sum_earnings(NO_WORK), courier.time.online_us + courier.corrected_us
 
 
 def _merge_small_bands(bands: Sequence[int], pending: Sequence[Pending]) -> list[list[int]]:

@@ -23,22 +23,22 @@ from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
 
 PER_HOUR = "pay an hour"
+IN_TOTAL = "pay in total"
 
 
-def _compute_values(
-    records: Records, totals: Comparison | None, time: tuple[int, int], time_at_change: tuple[int, int]
-) -> dict[str, float | None]:
+def _compute_values(records: Records, totals: Comparison | None, time: tuple[int, int]) -> dict[str, float | None]:
     """Return a comparison's values, or nothing if it has no jobs or is about changes that are no longer recent."""
-    recent_versions = [prices.version for prices in records.price_history.list_changes(records.now_us)]
+    recent_versions = [prices.version for prices in records.list_price_changes()]
     if totals is None or not totals.versions[0] or (records.is_weekly and totals.versions[0] not in recent_versions):
         return {}
 
     # Dividing by the online time would understate the effect, because the jobs in progress are not compared yet.
-    online_us, engaged_us = (now - then for now, then in zip(time, time_at_change, strict=True))
+    online_us, engaged_us = (now - then for now, then in zip(time, totals.start_time, strict=True))
     difference = totals.pay - totals.previous_pay
     return {
         "pay": ratio(difference, totals.previous_pay),
         PER_HOUR: ratio(difference * HOUR_US * engaged_us, totals.engaged_us * online_us),
+        IN_TOTAL: totals.pay_difference,
         "fares": ratio(totals.fares - totals.previous_fares, totals.previous_fares),
         "compared": totals.compared,
         "not compared": totals.not_compared,
@@ -46,17 +46,18 @@ def _compute_values(
 
 
 def _read_courier_effect(courier: CourierRecord, records: Records) -> Values:
-    values = _compute_values(records, courier.price_change, courier.time.sum_time(), courier.time_at_price_change)
+    values = _compute_values(records, courier.price_change, courier.time.sum_time())
     return {key: value for key, value in values.items() if key != "fares"}
 
 
 def compute_price_change(reading: Reading) -> Values:
-    """Return the market's values. A server withholds the amount per hour while it describes fewer than ten couriers."""
+    """Return the market's values. A server withholds amounts of money that describe fewer than ten couriers."""
     records = reading.records
     history = records.price_history
-    values = _compute_values(records, history.latest, records.work.sum_time(), history.time_at_change)
-    if values and records.is_weekly and len(history.latest.courier_numbers) < MIN_GROUP:
-        values[PER_HOUR] = None
+    values = _compute_values(records, history.latest, records.work.sum_time())
+    for key, totals in ((PER_HOUR, history.latest), (IN_TOTAL, history.total)):
+        if values and records.is_weekly and len(totals.courier_numbers) < MIN_GROUP:
+            values[key] = None
     return values
 
 
@@ -77,7 +78,7 @@ def _read_totals(reading: Reading) -> Samples:
 
 
 def _read_unpriced(reading: Reading) -> Samples:
-    return to_samples(dict.fromkeys(reading.records.price_history.list_unpriced(reading.records.now_us), 1))
+    return to_samples(dict.fromkeys(reading.records.price_history.list_unpriced(reading.records.prices_as_of_us), 1))
 
 
 @measure(
@@ -90,12 +91,13 @@ def _read_unpriced(reading: Reading) -> Samples:
     parts={
         "pay": "change in pay for the same jobs",
         PER_HOUR: Part("change in pay per online hour", Unit.MONEY_AN_HOUR),
+        IN_TOTAL: Part("total change in pay", Unit.MONEY),
         "fares": "change in fares for the same jobs",
         "compared": Part("jobs compared", Unit.COUNT),
         "not compared": Part("jobs not compared", Unit.COUNT),
     },
-    formula="pay and fares of completed jobs, relative to those of the same jobs at the prices of seven days earlier; "
-    "the difference in pay per hour spent on these jobs, times the share of online time spent on jobs",
+    formula="pay and fares of completed jobs, relative to those of the same jobs before the last seven days' price "
+    "changes; the difference in pay per hour spent on these jobs, times the share of online time spent on jobs",
     source="the jobs and their surge multipliers are the same on both sides, so demand and supply have no effect",
     metrics=(
         gauge(
@@ -134,7 +136,7 @@ def _read_unpriced(reading: Reading) -> Samples:
     comparable=False,
 )
 def price_change(reading: Reading) -> Value:
-    """What the last seven days' changes to tariffs and surge amounts do to the pay and the fare of the same jobs.
+    """What recent changes to tariffs and surge amounts do to the pay and the fare of the same jobs.
 
     It leaves out top-ups, wages, waiting rates, cancellation fees and how people react. A job cannot be compared if it
     was handed over, if a plugin set its prices, or if the earlier prices had no tariff for it.

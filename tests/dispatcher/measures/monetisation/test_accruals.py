@@ -187,3 +187,30 @@ def test_released_pay_counts_in_the_window_of_its_job() -> None:
     assert bench.held() == 0
     assert compute_reading(bench.log, window).records.couriers["bo"].earned == bench.balances()[0] > 0
     bench.check_replays()
+
+
+def test_a_rate_that_starts_during_a_shift_accrues_from_midnight() -> None:
+    changes = floor("SHIFT")
+    changes["floors"][0]["rates"].append({"first_day": "2023-11-15", "per_hour": 3000})
+    market = WatchedMarket(changes)
+    market.wait(2800)  # until 23:00
+    market.online()
+    market.wait(3 * 3600)
+
+    assert sum_current(market) == (2000 + 2 * 3000, 3)
+    market.offline()
+    assert market.metric("gig_earlier_work_minor")["pay"] == 1000
+
+
+@pytest.mark.parametrize(("end_s", "share_this_week"), [(-60, 0), (120, 1 / 6)])
+def test_a_job_over_the_end_of_a_week_is_split_by_the_time_it_really_took(end_s: int, share_this_week: float) -> None:
+    market = WatchedMarket()
+    week_end_us = market.read().records.week_end_us
+    market.wait((week_end_us - market.now) / SECOND - 600)
+    market.online()
+    job = market.start_ride(metres=20_000)
+    market.wait(720)
+    market.progress("COMPLETED", job.job_id, occurred_time=timestamp(week_end_us + end_s * SECOND))
+
+    earned = market.read().records.couriers["bo"].this_week().earned
+    assert earned == pytest.approx(share_this_week * job.pay.total.minor_units, abs=1)

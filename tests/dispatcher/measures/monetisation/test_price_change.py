@@ -10,9 +10,11 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from dispatcher.core.commands import Command
+from dispatcher.core.messages import copy_message
 from dispatcher.core.plugins import Plugin, Plugins
+from dispatcher.core.times import SECOND
 from dispatcher.market import queries
-from dispatcher.measures import Measures
+from dispatcher.measures import Measures, Window
 from dispatcher.measures.catalogue.monetisation.price_change import price_change
 from dispatcher.measures.courier_measures import compute_own_values
 from dispatcher.measures.report import compute_reading
@@ -76,6 +78,7 @@ def test_only_jobs_priced_after_a_change_of_prices_are_compared(market: WatchedM
     assert values == {
         "pay": pytest.approx(-0.5, abs=0.001),
         "pay an hour": None,
+        "pay in total": None,
         "fares": 0,
         "compared": 1,
         "not compared": 0,
@@ -103,7 +106,38 @@ def test_a_cut_becomes_the_baseline_after_seven_days_but_stays_in_the_measures_o
 
     assert price_change(market.read()) is None
     assert price_change(compute_reading(market.log))["pay"] == pytest.approx(-0.5, abs=0.001)
-    assert price_change(compute_reading(market.log))["compared"] == 1
+    assert price_change(compute_reading(market.log, Window(market.now - 600 * SECOND))) is None
+
+
+@pytest.mark.parametrize("factor", [0.5, 2])
+def test_a_temporary_change_leaves_no_echo_and_counts_in_the_measures_of_the_log(market, factor: float) -> None:
+    original = copy_message(queries.policy(market.market))
+    market.scale_pay(factor)
+    (job,) = market.ride("bo")
+    market.wait(2 * 86_400)
+    market.do(Command(pb.SetPolicyRequest(policy=original, operator_id="olu")))
+    for _ in range(9):
+        market.ride("bo")
+        assert market.metric("gig_price_change_ratio").get("pay", 0) == 0
+        market.wait(86_400)
+
+    assert price_change(compute_reading(market.log))["pay"] == pytest.approx((job.pay.total.minor_units / PAY - 1) / 10)
+
+
+def test_an_undone_cut_still_shows_what_it_cost(market: WatchedMarket) -> None:
+    market.offline()
+    for courier_id in CREW:
+        market.online(courier_id)
+    original = copy_message(queries.policy(market.market))
+    market.scale_pay(0.5)
+    loss = market.ride(*CREW)[0].pay.total.minor_units - PAY
+    market.do(Command(pb.SetPolicyRequest(policy=original, operator_id="olu")))
+    market.ride(*CREW)
+
+    own = {measure.slug: values for measure, values in compute_own_values(market.read().records, CREW[0])}
+    assert (own["price_change"]["pay"], own["price_change"]["pay in total"]) == (0, loss)
+    assert price_change(market.read())["pay in total"] == len(CREW) * loss
+    assert price_change(compute_reading(market.log))["pay in total"] == len(CREW) * loss
 
 
 def test_couriers_see_their_own_loss_per_hour_and_the_market_needs_ten(market: WatchedMarket) -> None:
@@ -115,6 +149,8 @@ def test_couriers_see_their_own_loss_per_hour_and_the_market_needs_ten(market: W
     jobs = market.ride(*CREW, seconds=900)
     market.wait(900)
     market.measures = Measures.from_json(market.read().measures.to_json())
+
+    market.scale_pay(1.01)
 
     loss = 2 * (jobs[0].pay.total.minor_units - PAY)
     own = {measure.slug: values for measure, values in compute_own_values(market.read().records, CREW[0])}
@@ -156,13 +192,13 @@ def test_a_job_that_a_plugin_priced_is_counted_as_not_compared() -> None:
 
 
 def test_changes_that_cannot_be_priced_are_named(market: WatchedMarket) -> None:
+    market.publish({"employment": {"hourly_wage": 1500}})
     market.scale_pay(0.9)
     changed = pb.Policy.FromString(queries.policy(market.market).SerializeToString())
     changed.pays[0].waiting_per_minute = 1
     changed.surge.sensitivity = 0.1
     changed.matching.max_reach.seconds = 700
     market.do(Command(pb.SetPolicyRequest(policy=changed, operator_id="olu")))
-    market.publish({"employment": {"hourly_wage": 1500}})
 
     unpriced = {"pays.waiting_per_minute", "surge.sensitivity", "employment.hourly_wage"}
     assert market.metric("gig_price_change_unpriced").keys() == unpriced
