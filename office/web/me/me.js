@@ -361,7 +361,7 @@ async function loadStanding() {
 /** Tell the courier what recent price changes have done to their own pay. */
 function showPriceChange(measures, currency) {
   const parts = measures.find(({ slug }) => slug === "price_change")?.values;
-  const total = Number(parts?.find(({ name }) => name === "pay in total")?.minorUnits ?? 0);
+  const total = parts?.find(({ name }) => name === "pay in total")?.value ?? 0;
   const amount = money(Math.abs(total), currency);
   $("price-change").hidden = !total;
   $("price-change").textContent =
