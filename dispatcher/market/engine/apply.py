@@ -23,7 +23,7 @@ from dispatcher.market.rounds import apply as rounds
 from dispatcher.market.series import apply as series
 from dispatcher.market.state.jobs import PLACE_RETENTION_US
 from dispatcher.market.state.market import MarketState
-from dispatcher.market.state.requests import LoggedRequest
+from dispatcher.market.state.requests import LASTING_US, PERIOD_US
 from dispatcher.market.surge import apply as surge
 from dispatcher.market.travel.roads import use_logged_legs
 from gig.v1 import pb
@@ -54,12 +54,8 @@ def apply(state: MarketState, event: Event) -> None:
     state.sequence = sequence
     body = event.WhichOneof("body") or ""
 
-    if event.HasField("request"):
-        request = event.request
-        if request.call_key:
-            state.requests.by_key[request.call_key] = LoggedRequest(
-                request.digest, request.subject_id, state.time_us, sequence
-            )
+    if event.HasField("request") and event.request.call_key:
+        state.requests.add(event.request, body, state.time_us, sequence)
 
     # Apply the odometer reading first, because it depends on ``unchecked_metres``, which is reset when a job ends.
     if body in _WITH_ODOMETER:
@@ -107,6 +103,8 @@ def _drop_old_records(state: MarketState) -> None:
         state.client_jobs.remove(job_id)
 
     places_us = min(PLACE_RETENTION_US, duration_us(state.policy.privacy.coarsen_after) or PLACE_RETENTION_US)
+    downtime_us = state.requests.downtime_us
+    lasting_us = max(memory_us, LASTING_US)
     # Each entry is (records in time order, function that returns a record's time, retention period).
     stores: list[tuple[dict[Any, Any], Callable[[Any], int], int]] = [
         *[(learned.groups, _TIME_US, places_us) for learned in state.learned.times.values()],
@@ -114,14 +112,16 @@ def _drop_old_records(state: MarketState) -> None:
         (state.incidents.cash_differences, lambda cash: timestamp_us(cash.report.time), DAY_US),
         (state.incidents.setbacks, lambda setback: timestamp_us(setback.occurred.time), DAY_US),
         (state.ratings.given, _SECOND_ITEM, memory_us),
-        (state.requests.by_key, _TIME_US, memory_us),
-        (state.erasures.completed, _SECOND_ITEM, memory_us),
+        (state.requests.by_key, _TIME_US, memory_us + downtime_us),
+        # An erasure's result must outlast its request.
+        (state.erasures.completed, _SECOND_ITEM, lasting_us + PERIOD_US + downtime_us),
         (state.offers.closed, _TIME_US, memory_us),
     ]
 
     # Records added later are newer than all the remaining ones, so they cannot expire before this time.
     state.forget_us = min(
         now_us + min(places_us, DAY_US),
+        state.requests.drop_lasting(now_us, lasting_us) - 1,
         (state.ended[0][0] if state.ended else now_us) + memory_us,
         (state.series.drop_ended(cutoff_us) or now_us) + memory_us,
     )

@@ -183,6 +183,7 @@ def market_resumed(state: MarketState, event: Event) -> None:
     state.renew_travel()
 
     away_us = duration_us(event.market_resumed.away)
+    state.requests.downtime_us += away_us
     state.outages.recent.append((state.time_us - away_us, state.time_us))
     if event.market_resumed.restored:
         state.outages.restore_gap = state.outages.recent[-1]

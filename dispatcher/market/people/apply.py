@@ -130,4 +130,4 @@ def erasure_completed(state: MarketState, event: Event) -> None:
     state.erasures.postponed.pop(body.pseudonym, None)
     for device_id in state.access.get_device_ids(body.pseudonym):
         state.access.remove(device_id)
-    state.erasures.completed[body.pseudonym] = (body.events, state.time_us)
+    state.erasures.completed[body.pseudonym] = (body.events, state.time_us - state.requests.downtime_us)

@@ -267,6 +267,9 @@ def test_ended_jobs_leave_memory_after_the_policys_time() -> None:
     harness.now += 3601 * SECOND
     harness.place("next")
     assert "job" not in queries.jobs(harness.market)
+    assert harness.market.find_subject(call) == "job"
+    harness.now += 24 * 3600 * SECOND
+    harness.place("next-day")
     assert harness.market.find_subject(call) is None
 
 
