@@ -1,4 +1,4 @@
-"""The client's build hook: generates the code of proto/gig/v1, so that it is never checked in and never stale."""
+"""The build hook of both wheels: generates the code of proto/gig/v1, so that it is never checked in and never stale."""
 
 from __future__ import annotations
 

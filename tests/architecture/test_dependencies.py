@@ -47,12 +47,13 @@ def test_the_lock_that_make_setup_installs_holds_every_declared_library() -> Non
     project = PROJECT["project"]
     extras = PROJECT["project"]["optional-dependencies"]
     wanted = project["dependencies"] + extras["postgres"] + extras["research"] + PROJECT["dependency-groups"]["dev"]
-    assert declared(wanted + extras["roads"]) | {"gymnasium"} <= {*locked, "gig-dispatch-client"}
+    assert declared(wanted + extras["roads"]) | {"gymnasium"} <= set(locked)
 
 
-def test_the_client_has_the_version_of_the_server() -> None:
+def test_the_client_has_the_version_and_the_build_tools_of_the_server() -> None:
     client = tomllib.loads((ROOT / "gig/client/pyproject.toml").read_text("utf-8"))
     assert client["project"]["version"] == PROJECT["project"]["version"]
+    assert client["build-system"] == PROJECT["build-system"]
 
 
 @pytest.mark.parametrize("package", PACKAGES)
