@@ -9,8 +9,10 @@ from typing import Any
 
 import asyncpg
 
+from dispatcher.market import queries
 from office.addresses.handlers import Addresses
 from office.addresses.index import MAX_CONCURRENT_QUERIES, AddressIndex
+from office.addresses.parsing import get_zone_country
 from office.addresses.ranking import AddressSource
 from office.billing import handlers as billing
 from office.desk.board import Board, list_candidates
@@ -25,7 +27,7 @@ from office.reports.handlers import Reports
 from services.calls.call import Call
 from services.calls.contract import SERVICES, get_method_path, to_python_name
 from services.runtime.warm_process import WarmProcess
-from services.worker.market_host import MarketConfig, MarketHost
+from services.worker.market_host import MarketHost
 from services.worker.methods.page_tokens import DEFAULT_PAGE_SIZE
 from services.worker.office_methods import OFFICE_METHODS, MarketHandlers
 
@@ -45,7 +47,7 @@ class OfficeHandlers:
     def attach(self, host: MarketHost, source: AddressSource | None = None) -> MarketHandlers:
         """Build one market's handlers. ``source`` replaces the address source in the market's configuration."""
         runtime = host.runtime
-        source = source or self._open_address_source(host.config)
+        source = source or self._open_address_source(host)
         addresses = Addresses(runtime, source)
         start_import = partial(
             Import, runtime=runtime, addresses=addresses, reader=self._order_reader, lock=asyncio.Lock()
@@ -90,12 +92,13 @@ class OfficeHandlers:
             },
         }
 
-    def _open_address_source(self, config: MarketConfig) -> AddressSource | None:
+    def _open_address_source(self, host: MarketHost) -> AddressSource | None:
         """Return the market's geocoder, falling back to its address index, or None if it has neither."""
+        config = host.config
         if config.geocoder:
             from office.addresses.geocoders import Geocoder  # geopy is slow to import
 
-            return Geocoder(config.geocoder)
+            return Geocoder(config.geocoder, lambda: get_zone_country(queries.time_zone(host.market)))
 
         if config.addresses is None or not config.addresses.is_file():
             return None

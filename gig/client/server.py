@@ -20,6 +20,7 @@ OPTIONS: tuple[tuple[str, int], ...] = (
     # Detect within 40 s that a phone has lost its network. The server allows one HTTP/2 ping every 5 s.
     ("grpc.keepalive_time_ms", 30_000),
     ("grpc.keepalive_timeout_ms", 10_000),
+    ("grpc.http2.ping_timeout_ms", 10_000),  # newer versions of gRPC apply only this one
     ("grpc.http2.max_pings_without_data", 0),
     # Zone documents and long lists can exceed gRPC's default limit of 4 MiB.
     ("grpc.max_receive_message_length", 16 << 20),

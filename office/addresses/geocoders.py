@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
+from babel.languages import get_official_languages
 from geopy import Location, Nominatim, Pelias, Photon
 from geopy.adapters import AioHTTPAdapter
-from geopy.exc import GeopyError
+from geopy.exc import GeocoderQueryError, GeopyError
 from yarl import URL
 
 from dispatcher.core.errors import MarketUnavailable
@@ -79,17 +80,24 @@ _FORMATS = {
     ),
 }
 _STREETS = ("street", "road")
-_LOCALITIES = (*_SETTLEMENTS, "locality", "localadmin", "district", "borough", "suburb", "neighbourhood", "country")
+_LOCALITIES = (
+    *_SETTLEMENTS,
+    *("microhood", "neighbourhood", "macrohood", "quarter", "suburb", "borough", "district", "city_district"),
+    *("postalcode", "postcode", "locality", "localadmin", "municipality", "island", "county", "macrocounty"),
+    *("state_district", "province", "state", "region", "macroregion", "dependency", "country"),
+)
 
 
 class Geocoder:
     """A client for an external geocoder. Implements office.addresses.ranking.AddressSource.
 
     Args:
-        setting: The geocoder's kind and URL, such as photon+http://localhost:2322.
+        setting: The geocoder's kind and URL, such as photon+http://localhost:2322. It may end in ``?lang=de``.
+        get_country: Returns the code of the market's country, if it is known.
     """
 
-    def __init__(self, setting: str) -> None:
+    def __init__(self, setting: str, get_country: Callable[[], str | None] = lambda: None) -> None:
+        self._get_country = get_country
         self._kind, _, url = setting.partition("+")
         self._url = URL(url)
         self._requests = 0
@@ -126,18 +134,27 @@ class Geocoder:
                 key = (candidate.names[0], candidate.area) if candidate.kind == STREET else index
                 candidates.setdefault(key, candidate)
             return list(candidates.values())
+        return []  # the geocoder rejected the query
 
     async def reverse_geocode(self, point: Point, *, is_rough: bool) -> Candidate | None:  # noqa: ARG002 - one result
         """Return the geocoder's first result for a position, or None."""
         async with self._open_client(Pelias) as client:
             location = await client.reverse(point)
             return None if location is None else self._to_candidate(location)
+        return None  # the geocoder rejected the query
+
+    def _choose_language(self) -> str:
+        """Return the language for place names, or "" for each place's local name. Only Pelias defaults to English."""
+        languages = get_official_languages(self._get_country() or "ZZ", de_facto=True)
+        is_needed = len(languages) == 1 or (languages and self._kind == "pelias")
+        return self._url.query.get("lang") or (languages[0].partition("_")[0] if is_needed else "")
 
     @asynccontextmanager
     async def _open_client(self, pelias_class: type[Any]) -> AsyncIterator[Any]:
         """Yield a geopy client with no timeout, and raise MarketUnavailable if the geocoder is busy or fails.
 
-        Each request uses a new client, so that searches cannot be linked through a cookie or a connection.
+        If it rejects the query, the block ends without an error. Each request uses a new client,
+        so that searches cannot be linked through a cookie or a connection.
         """
         unavailable = MarketUnavailable("GEOCODER_UNAVAILABLE", "the geocoder is down: try again, or send positions")
         if self._requests >= MAX_REQUESTS:
@@ -156,11 +173,16 @@ class Geocoder:
             **options,
         )
 
+        if language := self._choose_language():
+            client.headers["Accept-Language"] = language
+
         self._requests += 1
         try:
             async with client:
                 yield client
             self._is_failing = False
+        except GeocoderQueryError:
+            return
         # geopy raises built-in exceptions if a response has an unexpected format.
         except (GeopyError, LookupError, TypeError, ValueError, AttributeError) as error:
             if not self._is_failing:
@@ -192,14 +214,18 @@ class Geocoder:
         point = location.latitude, location.longitude
 
         if number and street and (not name or rank == "address"):
-            return Candidate(kind=HOUSE, names=[street], house_number=number, area=area, context=context, point=point)
+            # Pelias says so, and Nominatim returns the line along which it interpolated.
+            is_on_line = (raw.get("osm_type"), raw.get("class"), raw.get("type")) == ("way", "place", "house")
+            house = Candidate(kind=HOUSE, names=[street], house_number=number, area=area, context=context, point=point)
+            return replace(house, is_estimated=is_on_line or parts.get("match_type") == "interpolated")
 
         if rank in _STREETS or rank in _LOCALITIES or not name:
             kind = LOCALITY if rank in _LOCALITIES else STREET
             names = [name or street or location.address]
-            return Candidate(kind=kind, names=names, house_number="", area=area, context=context, point=point)
+            found = Candidate(kind=kind, names=names, house_number="", area=area, context=context, point=point)
+            return replace(found, is_estimated=kind == LOCALITY)
 
         # Many houses are mapped only through a shop or an office inside them.
-        house = [f"{street} {number}"] if number and street else []
-        area = ", ".join(filter(None, [*house, area]))
-        return Candidate(kind=PLACE, names=[name, *house], house_number="", area=area, context=context, point=point)
+        houses = [f"{street} {number}"] if number and street else []
+        area = ", ".join(filter(None, [*houses, area]))
+        return Candidate(kind=PLACE, names=[name, *houses], house_number="", area=area, context=context, point=point)

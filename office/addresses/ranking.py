@@ -117,6 +117,7 @@ class Candidate:
         context: Other words that people may add, such as the nearest city and the country.
         city_postcodes: For each postcode in the query that the source recognises, whether it belongs to the city.
         houses: A street's mapped houses, if the source provides them.
+        is_estimated: Whether the point is an interpolated house or the centre of an area.
     """
 
     kind: pb.AddressKind.ValueType
@@ -127,6 +128,7 @@ class Candidate:
     point: Point
     city_postcodes: Mapping[str, bool] = field(default_factory=dict)
     houses: Sequence[House] = ()
+    is_estimated: bool = False
 
     @property
     def lacks_house(self) -> bool:
@@ -153,9 +155,10 @@ class Candidate:
         label = ", ".join(part for part in parts if part)
         label = "".join(filter(str.isprintable, label))
 
+        is_approximate = self.lacks_house or self.is_estimated
         position = pb.Position(latitude=self.point[0], longitude=self.point[1])
         return pb.Address(
-            place=pb.Place(position=position, label=label[:MAX_LABEL_LENGTH], approximate=self.lacks_house),
+            place=pb.Place(position=position, label=label[:MAX_LABEL_LENGTH], approximate=is_approximate),
             kind=self.kind,
             name=self.names[0],
             house_number=self.house_number,

@@ -187,6 +187,7 @@ class Redirects:
             if not auth_methods or "client_secret_basic" in auth_methods:
                 pair = f"{quote(client_id, safe='')}:{quote(secret, safe='')}"
                 headers["Authorization"] = f"Basic {base64.b64encode(pair.encode()).decode()}"
+                del form["client_id"]  # some providers take it for a second way to authenticate (RFC 6749, 2.3)
             else:
                 form["client_secret"] = secret
 

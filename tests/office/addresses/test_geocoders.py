@@ -121,3 +121,38 @@ async def test_a_silent_geocoder_delays_no_other_order_and_has_a_time_limit(ride
             await rider.search_addresses(SECRET)
         ended.set()
         await waiting
+
+
+@pytest.mark.parametrize(
+    ("setting", "country", "language"),
+    [
+        ("pelias+{}", "DE", "de"),
+        ("pelias+{}?lang=fr", "CH", "fr"),
+        ("photon+{}", "CH", None),
+        ("pelias+{}", None, None),
+    ],
+)
+async def test_a_geocoder_is_asked_in_the_markets_language_and_may_reject_a_query(setting, country, language) -> None:
+    async def respond(request: web.BaseRequest) -> web.Response:
+        languages.append(request.headers.get("Accept-Language"))
+        return web.Response(status=400)
+
+    languages = []
+    async with RawTestServer(respond) as server:
+        source = Geocoder(setting.format(f"http://127.0.0.1:{server.port}"), lambda: country)
+        assert await source.search("?", None, is_finished=True) == []
+        assert await source.reverse_geocode((1, 1), is_rough=False) is None
+    assert languages == [language, language]
+
+
+@pytest.mark.parametrize(
+    ("changes", "is_approximate"),
+    [({}, False), ({"match_type": "interpolated"}, True), ({"layer": "postalcode", "name": "AD100"}, True)],
+)
+async def test_an_interpolated_house_and_an_area_are_approximate(changes, is_approximate) -> None:
+    async def respond(_request: web.BaseRequest) -> web.Response:
+        return web.json_response(features(**PELIAS["features"][0]["properties"] | changes))
+
+    async with geocoder("pelias", respond) as source:
+        (found,) = await source.search("Carrer Major 5", None, is_finished=True)
+    assert found.to_address().place.approximate == is_approximate
