@@ -18,6 +18,7 @@ from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import list_market_ids, open_pool
 from dispatcher.market import Market, queries
 from gig.v1 import pb
+from services.backups.destination import find_destination
 from services.backups.schedule import BackupSchedule
 from services.calls.bus import MemoryBus
 from services.calls.call import Call
@@ -142,8 +143,9 @@ class Server:
         dsn = self._settings.database_url or self._start_postgres()
         try:
             registry = make_process_registry()
-            if self._settings.backups:
-                self._backups = BackupSchedule(self._settings.backups, self._settings, dsn, registry)
+            destination = await find_destination(self._settings, dsn)
+            if destination.folder:
+                self._backups = BackupSchedule(destination, self._settings, dsn, registry)
                 if not await run_unless_stopped(stop, self._backups.back_up_before_upgrade()):
                     return
 

@@ -322,6 +322,15 @@ class SignOut:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class RepeatSignOuts:
+    """Repeat the sign-outs that a restore has lost, and sign out the people who are about to be erased again."""
+
+    notes: tuple[pb.Event, ...]
+    erased_ids: frozenset[str]
+    wall_us: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class PostponeErasure:
     """Record an erasure request that is deferred until the person's account is settled.
 

@@ -15,6 +15,7 @@ import asyncpg
 from asyncpg.exceptions import TargetServerAttributeNotMatched
 
 from dispatcher.log.sql import DATABASE_ERRORS, query
+from dispatcher.log.urls import parse_url
 
 log = logging.getLogger(__name__)
 
@@ -65,8 +66,10 @@ class Connector:
     """
 
     def __init__(self, url: str) -> None:
+        url, limit_s, trusts_system = parse_url(url)
         self._urls = split_url_by_host(url)
-        self._limit_s = SINGLE_HOST_LIMIT_S if len(self._urls) == 1 else HOST_LIMIT_S
+        self._limit_s = limit_s or (SINGLE_HOST_LIMIT_S if len(self._urls) == 1 else HOST_LIMIT_S)
+        self._tls: dict[str, Any] = {"ssl": True} if trusts_system else {}
         self.timeline: Timeline | None = None
         # Each host's timeline, or None if the host is a replica or is unreachable.
         self._host_timelines: dict[str, Timeline | None] = {}
@@ -88,6 +91,8 @@ class Connector:
                 connection, timeline = await self._connect_to(url, **options)
             except TargetServerAttributeNotMatched as error:
                 failure = ConnectionError(str(error))
+            except asyncpg.UndefinedObjectError as error:  # the server got an option that it does not know
+                failure = asyncpg.ClientConfigurationError(f"{error}: remove this option")
             except DATABASE_ERRORS as error:
                 failure = error
             else:
@@ -131,8 +136,9 @@ class Connector:
         async with asyncio.timeout(self._limit_s) as attempt:
             self._attempts[attempt] = url
             try:
-                connection = await asyncpg.connect(url, **options)
+                connection = await asyncpg.connect(url, **self._tls, **options)
                 try:
+                    await connection.execute(query("commit_synchronously"))
                     return connection, await self._fetch_timeline(url, connection)
                 except BaseException:  # including a timeout
                     connection.terminate()

@@ -8,8 +8,12 @@ from __future__ import annotations
 
 import asyncpg
 
+from dispatcher.core.media_types import detect_media_type
+from dispatcher.core.times import duration_us, timestamp_us
+from dispatcher.explain.timeline.subjects import POLICY_HISTORY_ID
 from dispatcher.log.sql import query
 from dispatcher.log.store import to_sql_time
+from gig.v1 import pb
 
 # The maximum number of files deleted per statement, since each can be several megabytes.
 FILES_PER_DELETE = 100
@@ -26,6 +30,14 @@ async def load(pool: asyncpg.Pool, market_id: str, job_id: str, sha256: str) -> 
     return content
 
 
+async def describe_for_job(pool: asyncpg.Pool, market_id: str, job_id: str) -> list[pb.ProofFile]:
+    """Describe a job's stored files, without their kinds or stops. They can outlast the job's own list of them."""
+    return [
+        pb.ProofFile(sha256=sha256, add_time=time, size_bytes=size, media_type=detect_media_type(start))
+        for sha256, time, size, start in await pool.fetch(query("proof_files_of_job"), market_id, job_id)
+    ]
+
+
 async def list_for_client(pool: asyncpg.Pool, market_id: str, client_id: str) -> list[tuple[str, str]]:
     """Return a (job ID, SHA-256 digest) pair for each proof file on a client's jobs, oldest first."""
     rows = await pool.fetch(query("proof_files_of_client"), market_id, client_id)
@@ -38,10 +50,28 @@ async def delete_for_person(pool: asyncpg.Pool, market_id: str, person_id: str) 
         pass
 
 
-async def delete_before(pool: asyncpg.Pool, market_id: str, time_us: int) -> None:
-    """Delete the files that were stored before the given market time."""
-    while await _delete_batch(pool, "delete_old_proof_files", market_id, to_sql_time(time_us)):
+async def delete_before(pool: asyncpg.Pool, market_id: str, time_us: int, now_us: int) -> None:
+    """Delete the files from before a market time, unless their job can be contested or is under review."""
+    reviews = await pool.fetch(query("open_review_bodies"), market_id)
+    reviewed_ids = [pb.Review.FromString(body).job_id for (body,) in reviews]
+    times = to_sql_time(time_us), to_sql_time(await _find_first_contestable_us(pool, market_id, now_us))
+    while await _delete_batch(pool, "delete_old_proof_files", market_id, *times, reviewed_ids):
         pass
+
+
+async def _find_first_contestable_us(pool: asyncpg.Pool, market_id: str, now_us: int) -> int:
+    """Return the earliest time of a decision that can still be contested. Each keeps the period of its own policy."""
+    rows = await pool.fetch(query("policy_history"), market_id, [POLICY_HISTORY_ID])
+    events = [pb.Event.FromString(body) for (body,) in rows]
+
+    first_us = end_us = now_us
+    for event in reversed([event for event in events if event.HasField("policy_set")]):
+        start_us = timestamp_us(event.time)
+        period_us = duration_us(event.policy_set.policy.standing.contest_within)
+        if now_us - period_us <= end_us:
+            first_us = min(first_us, max(start_us, now_us - period_us))
+        end_us = start_us
+    return first_us
 
 
 async def _delete_batch(pool: asyncpg.Pool, name: str, *arguments: object) -> bool:

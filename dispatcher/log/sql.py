@@ -19,8 +19,20 @@ Database: TypeAlias = Connection | asyncpg.Pool
 # connection breaks in the middle of a response.
 DATABASE_ERRORS = (asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.InternalClientError, OSError, TimeoutError)
 
+# SQLSTATE classes of errors in the server or the connection: connection, resources, operator, system and internal.
+SERVER_ERROR_CLASSES = frozenset({"08", "53", "57", "58", "XX"})
+# The classes that a retry can cure also include transaction state (as on a replica), rollbacks and locks.
+TEMPORARY_ERROR_CLASSES = SERVER_ERROR_CLASSES | {"25", "40", "55"}
+
 # The idle timeout after which PostgreSQL aborts a short transaction. The lock_market query uses the same timeout.
 SILENCE_LIMIT_S = 3
+
+
+def is_outage(error: BaseException) -> bool:
+    """Return whether an error comes from the database and may pass, unlike a missing permission or an invalid value."""
+    if isinstance(error, asyncpg.PostgresError) and error.sqlstate is not None:
+        return str(error.sqlstate)[:2] in TEMPORARY_ERROR_CLASSES
+    return isinstance(error, DATABASE_ERRORS)
 
 
 @cache

@@ -90,13 +90,19 @@ async def open_pool(dsn: str | Connector, size: int = 5) -> asyncpg.Pool:
         size: The maximum number of connections.
 
     Raises:
-        ClientConfigurationError: The URL points to a connection pooler in transaction mode.
+        ClientConfigurationError: The URL points to a connection pooler in transaction mode, or to a database that is
+            not UTF-8.
         OlderDatabase: The database predates version 0.3.0.
     """
     connector = Connector(dsn) if isinstance(dsn, str) else dsn
     connection = await connector.connect(command_timeout=MIGRATION_LIMIT_S)
     try:
         await check_sessions(connection, connector)
+        if (encoding := connection.get_settings().server_encoding) != "UTF8":
+            raise asyncpg.ClientConfigurationError(
+                f"the database's encoding is {encoding}, which cannot store every name: create one with ENCODING "
+                "'UTF8'. Move an existing market to it with `gig backup` and `gig restore --live`"
+            )
         await migrate(connection)
     finally:
         await connection.close()
@@ -257,6 +263,8 @@ class LogStore(LogReader):
         self.acquiring = False
         # Whether the log had been restored from a backup and not appended to since, when this process acquired it.
         self.is_restored = False
+        # Whether the market is a restored copy that has not gone live.
+        self.is_rehearsal = False
 
     async def acquire(self) -> None:
         """Become the sole writer and fence off the previous one. Raise RestoreUnfinished if a restore is incomplete."""
@@ -279,6 +287,7 @@ class LogStore(LogReader):
             self.epoch = row["epoch"]
             self.last_sequence = row["last_sequence"]
             self.is_restored = row["restored_sequence"] == self.last_sequence
+            self.is_rehearsal = row["is_rehearsal"]
         finally:
             self.acquiring = False
 

@@ -9,6 +9,7 @@
         market/gig.toml      files from the market directory
         data/…               files from the data directory
     files/<SHA-256>          photos and maps, shared by all backups
+    revocations/             the sign-outs and erasures that a restore repeats
 """
 
 from __future__ import annotations
@@ -39,6 +40,9 @@ NAME_PATTERN = "[0-9][0-9][0-9][0-9]-[0-9][0-9]-[0-9][0-9]T[0-9][0-9][0-9][0-9][
 KEEP_ALL = timedelta(days=1)
 # Erased data disappears from the backups within this time.
 KEEP_DAILY = timedelta(days=30)
+# The folder in the data directory keeps the newest few, and each day's last for a short time.
+KEEP_LOCAL_NEWEST = 2
+KEEP_LOCAL_DAILY = timedelta(days=2)
 
 # The settings that specify files. A restore may rewrite these in gig.toml, and no others.
 PathSetting = Literal[
@@ -89,6 +93,7 @@ class Manifest(BaseModel):
         files: The checksum of each file in the backup's own folder, keyed by name.
         shared_files: The same for files in the shared folder.
         paths: The saved file name for each setting that specifies a file.
+        is_rehearsal: Whether the database was a restored copy that had not gone live.
     """
 
     time: AwareDatetime
@@ -100,6 +105,7 @@ class Manifest(BaseModel):
     shared_files: dict[SavedName, Checksum]
     paths: dict[PathSetting, SavedName]
     photos: list[Photo]
+    is_rehearsal: bool = False
 
     @field_validator("files")
     @classmethod
@@ -120,6 +126,13 @@ def select_kept(times: Collection[datetime], now: datetime) -> set[datetime]:
     daily = {time for time in last_of_day.values() if now - time < KEEP_DAILY}
     recent = {time for time in times if now - time < KEEP_ALL}
     return {max(times), *daily, *recent}
+
+
+def select_kept_locally(times: Collection[datetime], now: datetime) -> set[datetime]:
+    """Select the backups to keep in the data directory."""
+    last_of_day = {time.date(): time for time in sorted(times)}
+    daily = {time for time in last_of_day.values() if now - time < KEEP_LOCAL_DAILY}
+    return {*sorted(times)[-KEEP_LOCAL_NEWEST:], *daily}
 
 
 def date_backups(folder: Path, now: datetime) -> dict[Path, datetime]:

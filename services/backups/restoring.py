@@ -12,6 +12,7 @@ import os
 import re
 import shutil
 import tempfile
+from collections import Counter
 from collections.abc import AsyncIterator, Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, asynccontextmanager, suppress
 from pathlib import Path
@@ -22,6 +23,7 @@ import tomlkit
 from dispatcher.log.backup import BackupError
 from dispatcher.log.connecting import Connector
 from dispatcher.log.files import open_log, read_log, write_event
+from dispatcher.log.revocations import NoteFiles, find_notes
 from dispatcher.log.sql import DATABASE_ERRORS, Connection, load_migrations, query, transaction
 from dispatcher.log.store import MIGRATION_LIMIT_S, RESTORING, LogReader, migrate
 from dispatcher.log.verification import LogVerifier
@@ -309,7 +311,10 @@ async def restore_database(
 
 
 async def replay_until(pool: asyncpg.Pool, market_id: str, until: int, report: Callable[[int], None]) -> LogVerifier:
-    """Truncate a restored log after event ``until``, and rebuild all data derived from it."""
+    """Truncate a restored log after event ``until``, and rebuild its derived data. Later sign-outs still apply."""
+    sign_outs = await find_notes(LogReader(pool, market_id), until)
+    await pool.execute(query("add_pending_revocations"), market_id, sorted(sign_outs), [])
+
     with tempfile.TemporaryDirectory() as folder:
         copy = Path(folder, "events.log")
         with open_log(copy, "wb") as file:
@@ -321,6 +326,19 @@ async def replay_until(pool: asyncpg.Pool, market_id: str, until: int, report: C
 
     await pool.execute(query("delete_proof_files_without_job"), market_id, timeout=MIGRATION_LIMIT_S)
     return verifier
+
+
+async def prepare_first_start(pool: asyncpg.Pool, backup: Path, manifest: Manifest, *, is_live: bool) -> bool:
+    """Have the server repeat the sign-outs and erasures noted next to a backup. Return whether the notes exist.
+
+    Unless ``is_live`` is set, also keep the server from the real market's backups, webhooks and phones.
+    """
+    await pool.execute(query("set_rehearsal"), not is_live)
+    for market_id in manifest.logs:
+        sign_outs, erasures = NoteFiles(backup.parent, market_id).read()
+        erasures -= Counter(await pool.fetchval(query("erased_people"), market_id))
+        await pool.execute(query("add_pending_revocations"), market_id, sorted(sign_outs), [*erasures.elements()])
+    return all(NoteFiles(backup.parent, market_id).sign_outs.exists() for market_id in manifest.logs)
 
 
 async def end_restore(pool: asyncpg.Pool, manifest: Manifest) -> None:

@@ -5,20 +5,19 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
+from contextlib import suppress
 from importlib.metadata import version
 from pathlib import Path
 
 from prometheus_client import CollectorRegistry, Gauge
 
-from dispatcher.log.backup import BackupError
-from dispatcher.log.connecting import Connector
-from dispatcher.log.sql import load_migrations
+from dispatcher.log.sql import DATABASE_ERRORS, load_migrations
+from services.backups.destination import Destination, check_may_migrate, find_destination, try_backup
 from services.backups.folder import read_newest_manifest
-from services.backups.writing import fetch_logs, write_backup
-from services.local.postgres_programs import ProgramsMissing
+from services.backups.writing import shares_disk
 from services.runtime.logs import redact_error
 from services.runtime.metrics import BackupStatus
-from services.runtime.settings import Settings, SettingsError
+from services.runtime.settings import Settings
 from services.runtime.warm_process import run_in_child
 
 log = logging.getLogger(__name__)
@@ -28,71 +27,93 @@ EVERY_S = 3600.0
 RETRY_S = 300.0
 # The longest that an unresponsive disk can delay server startup.
 READ_LIMIT_S = 10.0
+# How often a restored copy checks whether it has gone live.
+LIVE_CHECK_S = 2.0
 
 
 class BackupSchedule:
     """Runs a server's backups in child processes. Failures are reported in ``status`` and the metrics, not raised."""
 
-    def __init__(self, folder: Path, settings: Settings, dsn: str, registry: CollectorRegistry) -> None:
-        self._arguments = folder, settings, dsn
-        self._folder = folder
+    def __init__(self, destination: Destination, settings: Settings, dsn: str, registry: CollectorRegistry) -> None:
+        self._destination = destination
+        self._settings = settings
         self._dsn = dsn
-        self.status = BackupStatus()
+        self.status = BackupStatus(folder=destination.folder)
 
         text = "Unix time of the newest backup, or 0 if there is none"
         Gauge("gig_backup_timestamp_seconds", text, registry=registry).set_function(lambda: self.status.newest_s)
         text = "1 if the last backup attempt failed"
         Gauge("gig_backup_failed", text, registry=registry).set_function(lambda: bool(self.status.failure))
 
+    @property
+    def _folder(self) -> Path:
+        assert self._destination.folder is not None, "a server without a folder has no schedule"
+        return self._destination.folder
+
     async def back_up_before_upgrade(self) -> None:
-        """Back up before migrating, unless the database is new or the newest backup was made by this version."""
+        """Back up, unless the database is new or this version has done so. Raises BackupError to stop a migration."""
+        needs_migration = self._destination.needs_migration
         try:
             newest = await asyncio.wait_for(asyncio.to_thread(read_newest_manifest, self._folder), READ_LIMIT_S)
         except (OSError, ValueError):  # the first hourly backup will report the cause
+            if needs_migration:
+                check_may_migrate(self._settings, f"{self._folder} cannot be read")
             log.warning("cannot read %s, so the server is starting without backing up first", self._folder)
             return
 
         if newest is not None:
-            self.status.newest_s = newest.time.timestamp()
-            if (newest.version, newest.migration) == (version("gig-dispatch"), load_migrations()[-1][0]):
+            await self._note_backup(newest.time.timestamp())
+            is_current = (newest.version, newest.migration) == (version("gig-dispatch"), load_migrations()[-1][0])
+            if is_current and not needs_migration:
                 return
 
-        connection = await Connector(self._dsn).connect()
-        try:
-            has_markets = bool(await fetch_logs(connection))
-        finally:
-            await connection.close()
-
-        if has_markets:
+        if self._destination.has_markets:
             log.info("%s has no backup from this version; backing up before starting", self._folder)
             await self._back_up()
+            if needs_migration:
+                check_may_migrate(self._settings, self.status.failure)
 
     async def keep_backing_up(self) -> None:
-        """Back up whenever the newest backup is an hour old, until cancelled."""
+        """Back up whenever the newest backup is an hour old, and as soon as a copy goes live, until cancelled."""
         while True:
-            await asyncio.sleep(min(self.status.newest_s + EVERY_S - time.time(), EVERY_S))
+            await self._wait(min(self.status.newest_s + EVERY_S - time.time(), EVERY_S))
             await self._back_up()
             if self.status.failure:
-                await asyncio.sleep(RETRY_S)
+                await self._wait(RETRY_S)
+
+    async def _wait(self, seconds: float) -> None:
+        """Sleep, but wake up when a restored copy goes live."""
+        if not self._destination.is_rehearsal:
+            await asyncio.sleep(seconds)
+            return
+
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                while self._destination.is_rehearsal:
+                    await asyncio.sleep(LIVE_CHECK_S)
+                    with suppress(*DATABASE_ERRORS):
+                        self._destination = await find_destination(self._settings, self._dsn)
+                self.status.folder = self._folder
+                self.status.newest_s = 0.0
 
     async def _back_up(self) -> None:
         began_s = time.time()
         try:
-            self.status.failure = await run_in_child(_try_backup, *self._arguments)
+            self.status.failure = await run_in_child(_try_backup, self._folder, self._settings, self._dsn)
         except Exception as error:  # a failed backup must not stop dispatch
             self.status.failure = redact_error(error)
 
         if self.status.failure:
             log.error("backup failed: %s", self.status.failure)
         else:
-            self.status.newest_s = began_s
+            await self._note_backup(began_s)
             log.info("backed up to %s", self._folder)
+
+    async def _note_backup(self, time_s: float) -> None:
+        self.status.newest_s = time_s
+        with suppress(OSError):
+            self.status.shares_disk = await asyncio.to_thread(shares_disk, self._folder, self._settings)
 
 
 def _try_backup(folder: Path, settings: Settings, dsn: str) -> str:
-    """Write a backup, and return the error message, or an empty string on success."""
-    try:
-        asyncio.run(write_backup(folder, settings, dsn))
-    except (BackupError, ProgramsMissing, SettingsError, OSError) as error:
-        return str(error) or type(error).__name__
-    return ""
+    return asyncio.run(try_backup(folder, settings, dsn))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import fcntl
 import os
 import shutil
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from importlib.metadata import version
@@ -13,13 +13,16 @@ from pathlib import Path
 
 from dispatcher.log.backup import BackupError
 from dispatcher.log.connecting import Connector
+from dispatcher.log.revocations import NoteFiles, find_notes
 from dispatcher.log.sql import Connection, query, transaction
+from dispatcher.log.store import LogReader
 from dispatcher.policy import preset_names
 from geo.travel.roads.files import RoadsError, get_network_folder, load_tables
 from services.backups.dumps import write_dump
 from services.backups.folder import (
     DATA_FILES,
     DUMP,
+    KEEP_LOCAL_DAILY,
     MANIFEST,
     MANIFEST_CHECKSUM,
     MARKER,
@@ -39,10 +42,12 @@ from services.backups.folder import (
     read_manifest,
     read_newest_manifest,
     select_kept,
+    select_kept_locally,
 )
 from services.edge.auth.issuing import JWKS_FILE, KEY_FILE
 from services.local.postgres_programs import find_client_programs
 from services.local.roads import get_addresses_path, get_street_tiles_path
+from services.runtime.disks import MIN_FREE_SHARE
 from services.runtime.market_settings import resolve_market_settings
 from services.runtime.settings import FILE, Settings
 
@@ -53,6 +58,8 @@ UNFINISHED = ".unfinished"
 # Files in the market's folder that are saved even if no setting refers to them.
 FILE_PATTERNS = ("*.toml", "*.geojson", "*.pem", "*.py")
 MAP_PATTERNS = ("*.osm.pbf",)
+# The free space that a backup leaves on the embedded database's disk, unless that disk is small.
+RESERVE_BYTES = 2e9
 
 
 async def write_backup(folder: Path, settings: Settings, dsn: str) -> tuple[Path, Manifest]:
@@ -65,9 +72,10 @@ async def write_backup(folder: Path, settings: Settings, dsn: str) -> tuple[Path
         SettingsError: The markets file is missing or invalid.
         ProgramsMissing: No compatible pg_dump is installed.
     """
-    prepare_folder(folder, settings.data_dir)
+    is_local = folder == settings.local_backups and folder != settings.backups
+    prepare_folder(folder, settings.data_dir, is_local=is_local)
     with _lock(folder) as draft:
-        manifest = await _write_draft(draft, settings, dsn)
+        manifest = await _write_draft(draft, settings, dsn, is_local=is_local)
         (draft / MANIFEST).write_text(manifest.model_dump_json(), "utf-8")
         (draft / MANIFEST_CHECKSUM).write_text(compute_checksum(draft / MANIFEST), "utf-8")
         for path in (*draft.rglob("*"), draft, folder / SHARED):
@@ -78,18 +86,18 @@ async def write_backup(folder: Path, settings: Settings, dsn: str) -> tuple[Path
         backup = draft.rename(folder / max([manifest.time, *later_times]).strftime(NAME_FORMAT))
         _sync(folder)
 
-        _prune(folder, manifest.time)
+        _prune(folder, manifest.time, is_local=is_local)
     return backup, manifest
 
 
-def prepare_folder(folder: Path, data_dir: Path) -> None:
+def prepare_folder(folder: Path, data_dir: Path, *, is_local: bool = False) -> None:
     """Create and mark a backup folder if it is new. Raises BackupError if its disk appears to be unmounted."""
     record = data_dir / KNOWN_FOLDERS
     known_folders = record.read_text("utf-8-sig").splitlines() if record.exists() else []
     name = os.path.abspath(folder)
 
     if not (folder / MARKER).exists():
-        if name in known_folders:
+        if name in known_folders and not is_local:
             raise BackupError(
                 f"{folder} is missing or has been emptied: mount its disk. If the earlier backups are lost, create "
                 f"the folder, and an empty file named {MARKER} in it"
@@ -99,7 +107,7 @@ def prepare_folder(folder: Path, data_dir: Path) -> None:
         folder.mkdir(0o700, exist_ok=True)
         (folder / MARKER).touch(0o600)
 
-    if name not in known_folders:
+    if name not in known_folders and not is_local:
         data_dir.mkdir(parents=True, exist_ok=True)
         record.write_text("\n".join([*known_folders, name]) + "\n", "utf-8")
 
@@ -118,7 +126,7 @@ def _lock(folder: Path) -> Iterator[Path]:
             _delete_unused_files(folder)
 
 
-async def _write_draft(draft: Path, settings: Settings, dsn: str) -> Manifest:
+async def _write_draft(draft: Path, settings: Settings, dsn: str, *, is_local: bool) -> Manifest:
     """Write the dump and files, and return their manifest. The dump and photos come from the same snapshot."""
     time = datetime.now(UTC)
     connection = await Connector(dsn).connect()
@@ -127,18 +135,23 @@ async def _write_draft(draft: Path, settings: Settings, dsn: str) -> Manifest:
             await connection.execute("SET LOCAL idle_in_transaction_session_timeout = 0")
             logs = await fetch_logs(connection)
             _check_owner(draft.parent, logs)
-            files, maps = _list_files(settings)
-
             # Prune before the first write, or a full disk would stay full.
-            _prune(draft.parent, time)
+            _prune(draft.parent, time, is_local=is_local)
             _delete_unused_files(draft.parent)
+            await _note_revocations(connection, draft.parent, logs)
+
+            files, maps = _list_files(settings)
+            if shares_disk(draft.parent, settings):
+                size = await connection.fetchval("SELECT pg_database_size(current_database())")
+                _make_room(draft.parent, size, maps.values(), may_delete=is_local)
             draft.mkdir(0o700)
             (draft.parent / SHARED).mkdir(0o700, exist_ok=True)
 
             programs, pg_dump = find_client_programs(connection.get_server_version().major, settings.postgres_bin)
             write_dump(programs, dsn, await connection.fetchval("SELECT pg_export_snapshot()"), draft / DUMP)
             photos = await _save_photos(connection, draft)
-            migration = await connection.fetchval("SELECT max(number) FROM migration")
+            migration = await connection.fetchval(query("last_migration"))
+            is_rehearsal = await connection.fetchval(query("has_rehearsal"))
     finally:
         await connection.close()
 
@@ -157,6 +170,7 @@ async def _write_draft(draft: Path, settings: Settings, dsn: str) -> Manifest:
         shared_files={name: _save_map_file(source, draft) for name, source in maps.items()},
         paths={name: _name_file(path, settings) for name, path in paths.items() if path},
         photos=photos,
+        is_rehearsal=is_rehearsal,
     )
 
 
@@ -177,6 +191,43 @@ def _check_owner(folder: Path, logs: Mapping[str, SavedLog]) -> None:
         return
     if not any(log.first_time == logs[name].first_time for name, log in newest.logs.items() if name in logs):
         raise BackupError(f"{folder} contains backups of another market: restore them, or choose another folder")
+
+
+async def _note_revocations(connection: Connection, folder: Path, logs: Mapping[str, SavedLog]) -> None:
+    """Add the sign-outs and erasures that no server has noted in the folder, as in a cluster or after a crash."""
+    for market_id, log in logs.items():
+        files = NoteFiles(folder, market_id)
+        # Each backup leaves the notes complete up to its own time, unless it was made by a version without notes.
+        backups = list_backups(folder)[:: -1 if files.sign_outs.exists() else 1]
+        manifests = filter(None, map(read_manifest, backups))
+        since = next((other.logs[market_id] for other in manifests if market_id in other.logs), log).last_time
+
+        after = await connection.fetchval(query("sequence_before"), market_id, min(since, log.last_time))
+        sign_outs = await find_notes(LogReader(connection, market_id), after)
+        files.add(sign_outs, await connection.fetchval(query("erased_people"), market_id))
+
+
+def shares_disk(folder: Path, settings: Settings) -> bool:
+    """Return whether a folder is on the same file system as the embedded database."""
+    return not settings.database_url and folder.stat().st_dev == settings.data_dir.stat().st_dev
+
+
+def _make_room(folder: Path, database_bytes: int, maps: Iterable[Path], *, may_delete: bool) -> None:
+    """Raise BackupError unless a backup leaves the database room to grow. It may delete all but the last good one."""
+    shared_sizes = {file.stat().st_size for file in (folder / SHARED).glob("*")}
+    needed = database_bytes + sum(size for file in maps if (size := file.stat().st_size) not in shared_sizes)
+    needed += int(min(RESERVE_BYTES, MIN_FREE_SHARE * shutil.disk_usage(folder).total))
+
+    last_good = _find_last_good(folder)
+    spare = [backup for backup in list_backups(folder) if may_delete and backup != last_good]
+    while (free := shutil.disk_usage(folder).free) < needed:
+        if not spare:
+            raise BackupError(
+                f"a backup could fill the database's disk, which has {free / 1e6:,.0f} MB free: free up "
+                f"{(needed - free) / 1e6:,.0f} MB, or set backups to a folder on another disk"
+            )
+        shutil.rmtree(spare.pop(0).rename(folder / UNFINISHED))
+        _delete_unused_files(folder)
 
 
 # --- Shared files. Every backup verifies them, so that a corrupt one is replaced rather than reused.
@@ -222,13 +273,18 @@ def _sync(path: Path) -> None:
         os.close(handle)
 
 
-def _prune(folder: Path, now: datetime) -> None:
-    """Delete expired backups, always keeping the newest intact one."""
+def _prune(folder: Path, now: datetime, *, is_local: bool) -> None:
+    """Delete expired backups, always keeping the newest intact one and a recent one from before an upgrade."""
     times = date_backups(folder, now)
     if not times:
         return
 
-    kept_times = select_kept(times.values(), now)
+    kept_times = (select_kept_locally if is_local else select_kept)(times.values(), now)
+    if is_local:
+        recent = {time: read_manifest(backup) for backup, time in times.items() if now - time < KEEP_LOCAL_DAILY}
+        manifests = {time: (manifest.version, manifest.migration) for time, manifest in recent.items() if manifest}
+        kept_times |= {*{schema: time for time, schema in sorted(manifests.items())}.values()}
+
     last_good = _find_last_good(folder)
     for backup, time in times.items():
         if time not in kept_times and backup != last_good:

@@ -16,7 +16,7 @@ from google.rpc import error_details_pb2, status_pb2
 
 from dispatcher.core import errors
 from dispatcher.core.exhaustive import require_exhaustive
-from dispatcher.log.sql import DATABASE_ERRORS
+from dispatcher.log.sql import is_outage
 from gig.v1 import pb
 from services.runtime.logs import redacted_traceback
 
@@ -127,7 +127,7 @@ def report_unexpected(path: str, error: Exception) -> status_pb2.Status:
 
     The exception message is neither logged nor sent, because it may contain user input.
     """
-    if isinstance(error, DATABASE_ERRORS):
+    if is_outage(error):
         return to_status(errors.MarketUnavailable("DATABASE_AWAY", "the database is not responding: try again"))
 
     incident = secrets.token_hex(4)

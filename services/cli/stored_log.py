@@ -17,6 +17,7 @@ from dispatcher.log.store import LogReader, LogStore, list_market_ids, open_pool
 from dispatcher.log.verification import LogVerifier, verify_log
 from dispatcher.policy.defaults import time_zone_after
 from gig.v1 import pb
+from services.backups.destination import back_up_before_migration
 from services.cli.failures import warn
 from services.cli.output import show_progress
 from services.local.postgres import EmbeddedPostgres, EmbeddedPostgresError
@@ -46,6 +47,8 @@ def run_database(dsn: str, settings: Settings) -> Iterator[str]:
 async def open_database(dsn: str, settings: Settings, size: int) -> AsyncIterator[asyncpg.Pool]:
     """Yield a connection pool for the database from ``run_database``, after applying any migrations."""
     with run_database(dsn, settings) as url:
+        if not settings.database_url:
+            await back_up_before_migration(settings, url)
         pool = await open_pool(url, size)
         try:
             yield pool

@@ -116,8 +116,11 @@ def build_token_verifier(settings: Settings) -> Tokens:
 def _load_certificates(settings: Settings) -> Certificates | None:
     if settings.tls_certificate is None or settings.tls_key is None:
         for address in (settings.grpc_address, settings.http_address):
-            if not is_local(address):
-                log.warning("%s is reachable from other machines without TLS: others can read the tokens", address)
+            if not is_local(address) and not settings.without_tls:
+                raise SettingsError(
+                    f"{address} is reachable from other machines, so others could read the tokens: set tls_certificate "
+                    "and tls_key, or set without_tls (--without-tls) on a private network behind a proxy with TLS"
+                )
         return None
 
     try:
@@ -165,6 +168,7 @@ class Edge:
             connections=config.grpc_connections,
             credentials=credentials,
             token_required=config.token_required,
+            token_required_remotely=settings.token_required_remotely,
             probe_address=self._probe.address,
         )
         registry.register(router.metrics)
@@ -174,6 +178,7 @@ class Edge:
         self._provider = config.tokens.provider
         http_options = HttpOptions(
             token_required=config.token_required,
+            token_required_remotely=settings.token_required_remotely,
             limits=config.http_limits,
             visitors=settings.anonymous_viewers,
             visitors_per_address=settings.anonymous_viewers_per_address,

@@ -128,6 +128,7 @@ class HttpOptions:
 
     Attributes:
         token_required: The endpoints that require a token because the settings have not made them public.
+        token_required_remotely: Those that require one in a request that is not local.
         visitors: The maximum number of streams open without a token.
         web_origins: The origins whose browser apps may call the API.
         certificate_required: Whether apps need a client certificate to call the API. The web UI never needs one.
@@ -136,6 +137,7 @@ class HttpOptions:
     """
 
     token_required: frozenset[str]
+    token_required_remotely: frozenset[str]
     limits: HttpLimits
     visitors: int
     visitors_per_address: int
@@ -158,7 +160,7 @@ class HttpServer:
         limits = options.limits
         self._limits = admission.limits
         self._connections = Connections(limits, self._limits.count_refused)
-        self._token_required = options.token_required
+        self._options = options
         self._router = router
         self._roles = dict(access.PAGES)
         self._without_token: Collection[str] = ()
@@ -170,7 +172,7 @@ class HttpServer:
             admission=admission,
             metrics=call_metrics,
             streams=self._build_stream_limits(options),
-            admits_visitors="live" not in options.token_required,
+            admits_visitor=lambda request: not self._requires_token(request, "live"),
             shutdown=self._shutdown,
             send_s=limits.request_s,
         )
@@ -275,12 +277,17 @@ class HttpServer:
 
         roles = self._roles.get(path)
         name = OPEN_BY_SETTING.get(path.partition("/")[0])
-        if roles is not None and name in self._token_required and path not in self._without_token:
+        if roles is not None and self._requires_token(request, name) and path not in self._without_token:
             sign_in.check_role(request, roles)
             if name == "metrics" and self._router.market_ids(caller) != self._router.market_ids():
                 raise NotAllowed("NOT_YOUR_MARKET", f"{request.path} covers all markets: use a token for all of them")
 
         return await handler(request)
+
+    def _requires_token(self, request: web.Request, name: str | None) -> bool:
+        if name in self._options.token_required:
+            return True
+        return name in self._options.token_required_remotely and not requests.is_local_request(request)
 
     async def processes(self, request: web.Request) -> web.Response:
         """Serve GET /sd, which lists every process as a Prometheus scrape target."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
+import secrets
 import shutil
 import signal
 import socket
@@ -21,7 +22,9 @@ from time import monotonic
 from typing import Any
 
 import aiohttp
+import bcrypt
 import yaml
+from yarl import URL
 
 from dispatcher.core.times import to_unix_us
 from services.local.conda import CONDA_CHANNEL, InstallationFailed, install_package
@@ -29,7 +32,7 @@ from services.local.installations import get_installation_folder, list_newest_fi
 from services.runtime.clock import SharedClock
 from services.runtime.metrics import NoPrometheus, PrometheusStatus, Registry, render_metrics
 from services.runtime.process import end_with_parent
-from services.runtime.settings import Settings
+from services.runtime.settings import Settings, is_local_host
 
 log = logging.getLogger(__name__)
 
@@ -63,6 +66,8 @@ async def find_or_install() -> str:
 # The Prometheus subdirectory of the data directory.
 FOLDER = "prometheus"
 LOG_FILE = "prometheus.log"
+USER = "gig"
+PASSWORD_FILE = "password"
 # Long enough to compare a month with the same month a year earlier.
 RETENTION_TIME = "400d"
 # Above this size, the oldest samples are deleted early, because the event log shares the same disk.
@@ -115,7 +120,17 @@ def build_config(target: ScrapeTarget, interval: str) -> dict[str, Any]:
     return config
 
 
-def start(program: str, folder: Path, target: ScrapeTarget, port: int, interval: str) -> subprocess.Popen[bytes]:
+def _load_password(folder: Path) -> str:
+    """Return the password that an earlier start has stored in a Prometheus folder, or else a new one."""
+    with suppress(OSError):
+        if password := (folder / PASSWORD_FILE).read_text("utf-8-sig").strip():
+            return password
+    return secrets.token_hex(16)
+
+
+def start(
+    program: str, folder: Path, target: ScrapeTarget, port: int, interval: str, password: str = ""
+) -> subprocess.Popen[bytes]:
     """Start Prometheus on a loopback port, scraping ``target`` and storing its data in ``folder``.
 
     Call this from the main thread, because Prometheus is killed when the calling thread exits. Raises OSError.
@@ -136,6 +151,14 @@ def start(program: str, folder: Path, target: ScrapeTarget, port: int, interval:
         "--web.cors.origin=none",
         "--enable-feature=exemplar-storage",
     ]
+    if password:
+        (folder / PASSWORD_FILE).touch(0o600)
+        (folder / PASSWORD_FILE).write_text(password, "utf-8")
+        # The password is random, so a slow hash would add nothing.
+        users = {USER: bcrypt.hashpw(password.encode(), bcrypt.gensalt(rounds=4)).decode()}
+        (folder / "web.yml").write_text(json.dumps({"basic_auth_users": users}), "utf-8")
+        command.append(f"--web.config.file={folder / 'web.yml'}")
+
     with (folder / LOG_FILE).open("wb") as output:
         return subprocess.Popen(
             command,
@@ -147,9 +170,9 @@ def start(program: str, folder: Path, target: ScrapeTarget, port: int, interval:
         )
 
 
-async def run(program: str, folder: Path, target: ScrapeTarget, port: int, interval: str) -> str:
+async def run(program: str, folder: Path, target: ScrapeTarget, port: int, interval: str, password: str = "") -> str:
     """Run Prometheus until cancelled, or return the reason if it exits first. Takes the same arguments as ``start``."""
-    process = start(program, folder, target, port, interval)
+    process = start(program, folder, target, port, interval, password)
     try:
         while process.poll() is None:
             await asyncio.sleep(CHECK_EVERY_S)
@@ -240,6 +263,11 @@ class _MetricsHandler(BaseHTTPRequestHandler):
     server: MetricsPort
 
     def do_GET(self) -> None:
+        if not is_local_host(self.headers.get("Host", "")):  # a site that rebinds its name to this machine
+            self.send_response_only(403)
+            self.end_headers()
+            return
+
         try:
             body, content_type = self.server.read_page(self.headers.get("Accept", ""))
             status = 200
@@ -260,13 +288,14 @@ ALERTMANAGER_CHECK_S = 30.0
 
 
 class EmbeddedPrometheus:
-    """A Prometheus instance that the server runs for itself on a loopback port."""
+    """A Prometheus instance that the server runs for itself on a loopback port. ``url`` includes its password."""
 
     def __init__(self, settings: Settings, port: int) -> None:
         self.port = port
-        self.url = f"http://127.0.0.1:{port}"
         self._alertmanager = settings.alertmanager
         self._folder = settings.data_dir / FOLDER
+        self._password = _load_password(self._folder)
+        self.url = str(URL.build(scheme="http", user=USER, password=self._password, host="127.0.0.1", port=port))
         self._interval_s = FAST_INTERVAL_S if settings.clock_speed > 1 else INTERVAL_S
         self._clock = SharedClock(settings.clock_file, settings.clock_speed) if settings.clock_file else None
         self._start_us = to_unix_us(settings.clock_start) if settings.clock_start else 0
@@ -301,10 +330,12 @@ class EmbeddedPrometheus:
 
     async def _run(self, program: str, target: ScrapeTarget, status: PrometheusStatus) -> str:
         """Run Prometheus once, and return the reason it exited."""
-        log.info("starting Prometheus at %s; its data and log are in %s", self.url, self._folder)
+        log.info(
+            "starting Prometheus at http://127.0.0.1:%d; its password, data and log are in %s", self.port, self._folder
+        )
         status.url = self.url
         try:
-            return await run(program, self._folder, target, self.port, f"{self._interval_s}s")
+            return await run(program, self._folder, target, self.port, f"{self._interval_s}s", self._password)
         except OSError as error:
             return f"Prometheus cannot run: {error}"
         finally:

@@ -9,10 +9,8 @@ from time import monotonic
 import asyncpg
 
 from dispatcher.core.errors import DispatchError
-from dispatcher.log.sql import DATABASE_ERRORS
+from dispatcher.log.sql import DATABASE_ERRORS, SERVER_ERROR_CLASSES
 
-# SQLSTATE classes whose messages never contain user data: connection, resource, operator, system and internal errors.
-SAFE_SQLSTATE_CLASSES = frozenset({"08", "53", "57", "58", "XX"})
 # Unauthenticated clients can trigger log messages from these libraries: asyncio logs every connection that it cannot
 # accept, and gRPC and aiohttp log every request that ends abnormally.
 NOISY_LIBRARIES = ("asyncio", "grpc", "aiohttp")
@@ -28,7 +26,7 @@ def redact_error(error: BaseException) -> str:
     kind = type(error).__name__
     if isinstance(error, asyncpg.PostgresError):
         state = str(error.sqlstate or "")
-        if state[:2] in SAFE_SQLSTATE_CLASSES and error.args:
+        if state[:2] in SERVER_ERROR_CLASSES and error.args:  # these messages never contain user data
             return f"{kind} {state}: {error.args[0]}"
         return f"{kind} {state}"
 
@@ -39,7 +37,8 @@ def redact_error(error: BaseException) -> str:
 
 def redacted_traceback(error: BaseException) -> str:
     """Format an unexpected error's class and traceback, omitting its message."""
-    return f"{type(error).__name__}\n{''.join(traceback.format_tb(error.__traceback__))}"
+    kind = redact_error(error) if isinstance(error, asyncpg.PostgresError) else type(error).__name__
+    return f"{kind}\n{''.join(traceback.format_tb(error.__traceback__))}"
 
 
 def describe_failure(error: BaseException) -> str:

@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from enum import StrEnum, auto
 from importlib.metadata import version
+from pathlib import Path
 
 from aiohttp import web
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, ProcessCollector
@@ -196,10 +197,14 @@ class BackupStatus:
     Attributes:
         newest_s: The Unix time of the latest backup, or 0 if there is none.
         failure: Why the last attempt failed, or an empty string if it did not.
+        folder: Where the backups go.
+        shares_disk: Whether the latest backup is on the same disk as the embedded database.
     """
 
     newest_s: float = 0.0
     failure: str = ""
+    folder: Path | None = None
+    shares_disk: bool = False
 
 
 # --- The HTTP port

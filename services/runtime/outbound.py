@@ -9,6 +9,8 @@ import asyncio
 import ipaddress
 import re
 import socket
+import time
+from email.utils import parsedate_to_datetime
 from typing import Any
 
 import aiohttp
@@ -146,3 +148,14 @@ def open_guarded_session(*, allow_private: bool, **options: Any) -> aiohttp.Clie
         max_field_size=MAX_RESPONSE_BYTES,
         **options,
     )
+
+
+def parse_retry_after(retry_after: str) -> float:
+    """Parse a Retry-After header (a number or a date) into a delay in seconds. Return 0 if it is invalid."""
+    if retry_after.isdecimal():
+        return float(retry_after[:9])
+
+    try:
+        return max(parsedate_to_datetime(retry_after).timestamp() - time.time(), 0.0)
+    except (ValueError, OverflowError):
+        return 0.0

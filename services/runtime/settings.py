@@ -114,6 +114,11 @@ def is_local(address: str) -> bool:
         return host == "localhost"
 
 
+def is_local_host(header: str) -> bool:
+    """Return whether a Host header, with or without a port, names this machine's loopback interface."""
+    return is_local(header.lower() if re.fullmatch(r".*:[0-9]+", header) else f"{header.lower()}:0")
+
+
 def _check_port(address: str) -> str:
     """Reject a port that is out of range, because some systems would silently wrap it modulo 65,536."""
     port = int(address.rpartition(":")[2])
@@ -334,7 +339,11 @@ class Settings(BaseSettings):
     backups: Path | None = Field(
         None,
         description="Backup directory, ideally on a separate disk. Backups are made hourly and before upgrades, and "
-        "are kept for 30 days. If unset, automatic backups are disabled.",
+        "are kept for 30 days. If unset, a few backups of the embedded database are kept in data_dir.",
+    )
+    without_backups: bool = Field(False, description="Take no backups unless backups is set. For temporary servers.")
+    upgrade_without_backup: bool = Field(
+        False, description="Migrate the embedded database even if the backup before the migration has failed."
     )
     postgres_bin: Path | None = Field(
         None,
@@ -386,6 +395,9 @@ class Settings(BaseSettings):
         None,
         description="Road data for pricing and travel times: the path to a network from `gig travel roads`, or the URL "
         "of an OSRM or Valhalla server. If unset, straight-line travel is assumed.",
+    )
+    without_roads: bool = Field(
+        False, description="Let a market that has used road data start without it, and price by straight lines."
     )
     router: Annotated[str, AfterValidator(_check_router)] = Field(
         "",
@@ -463,8 +475,8 @@ class Settings(BaseSettings):
     without_token: PublicNames | None = Field(
         None,
         description="Features available without a token: any of health, reflection, metrics and live (the dispatch "
-        "desk without personal data). Defaults to all four if the server is only reachable locally, and to health "
-        "otherwise.",
+        "desk without personal data). Defaults to all four for local requests to a server that is only "
+        "reachable locally, and to health otherwise.",
     )
     strict_apps: bool = Field(
         False,
@@ -484,6 +496,11 @@ class Settings(BaseSettings):
         None,
         description="CA certificates (PEM) for mutual TLS. If set, clients must present a certificate signed by one of "
         "these CAs. Web pages are exempt.",
+    )
+    without_tls: bool = Field(
+        False,
+        description="Allow plain text on addresses that other machines can reach. Only for a private network behind a "
+        "proxy that provides TLS.",
     )
     message_bytes: Annotated[int, Unit("bytes")] = Field(
         MAX_MESSAGE_BYTES, ge=1 << 16, le=64 << 20, description="Maximum size of an incoming gRPC message."
@@ -617,13 +634,18 @@ class Settings(BaseSettings):
 
     @property
     def token_required(self) -> frozenset[str]:
-        """Return the names of the optionally public pages and services that currently require a token."""
-        names: frozenset[str] = frozenset(get_args(Public))
-        if self.without_token is not None:
-            return names - set(self.without_token)
-        if self.is_exposed:
-            return names - {"health"}
-        return frozenset()
+        """Return the names of the optionally public pages and services that require a token in every request."""
+        return self.token_required_remotely if self.is_exposed or self.without_token is not None else frozenset()
+
+    @property
+    def token_required_remotely(self) -> frozenset[str]:
+        """Return the names of those that require a token in a request that is not local."""
+        return frozenset(get_args(Public)) - set(("health",) if self.without_token is None else self.without_token)
+
+    @property
+    def local_backups(self) -> Path:
+        """Return the backup folder in the data directory. With an external database, only a restored copy uses it."""
+        return self.data_dir / ("rehearsal-backups" if self.database_url else "backups")
 
     @property
     def own_metrics_address(self) -> str | None:

@@ -171,6 +171,12 @@ def _read_traffic_factors(market: ScrapedMarket) -> dict[str, float]:
 FAMILIES = (
     _Family(
         GaugeMetricFamily,
+        "gig_rehearsal",
+        "1 while the market is a restored copy that has not gone live",
+        _single_value(lambda host: host.database.store.is_rehearsal),
+    ),
+    _Family(
+        GaugeMetricFamily,
         "gig_waiting_jobs",
         "Queued and offered jobs, by their main reason for waiting in the last round",
         lambda market: queries.count_wait_reasons(market.host.market, market.host.last_round.wait_reasons),

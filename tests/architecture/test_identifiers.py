@@ -15,6 +15,9 @@ TAKES_APART = frozenset(
 APP = "a request_id, which an app chooses for its own calls and nobody takes apart"
 # (file, expression) -> why this one is safe.
 ALLOWED = {
+    ("dispatcher/log/revocations.py", "f'{market_id}.sign-outs'"): "a file name; a market's id holds no slash",
+    ("dispatcher/log/revocations.py", "f'{market_id}.erasures'"): "a file name; a market's id holds no slash",
+    ("dispatcher/market/people/revocations.py", "body.person_id.startswith(HASHED)"): "no id holds that character",
     ("dispatcher/log/tree/leaves.py", "f'gig-dispatch/{market_id}'"): "one id after a constant",
     (
         "dispatcher/log/tree/checkpoints.py",

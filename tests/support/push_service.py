@@ -61,6 +61,7 @@ class PushService:
         self.origin = ""
         self.server_key = b""
         self.statuses: list[int] = []
+        self.headers: dict[str, str] = {}
         self.responding = asyncio.Event()
         self.responding.set()
 
@@ -74,7 +75,7 @@ class PushService:
     async def receive(self, request: web.BaseRequest) -> web.Response:
         self.received.put_nowait((request, await request.read()))
         await self.responding.wait()
-        return web.Response(status=self.statuses.pop(0) if self.statuses else 201)
+        return web.Response(status=self.statuses.pop(0) if self.statuses else 201, headers=self.headers)
 
     async def next(self) -> Push:
         """Wait for the next message."""

@@ -86,7 +86,7 @@ async def apply_retention(
 
     for age_field in ("coarsen_after", "expire_after"):
         if policy.HasField(age_field):
-            await proof_files.delete_before(pool, market_id, now_us - duration_us(getattr(policy, age_field)))
+            await proof_files.delete_before(pool, market_id, now_us - duration_us(getattr(policy, age_field)), now_us)
     return counts
 
 

@@ -19,6 +19,45 @@ WHERE market_id = $1 AND NOT EXISTS (SELECT FROM job WHERE market_id = $1 AND jo
 -- name: end_restores
 UPDATE market SET epoch = 1, restored_sequence = last_sequence WHERE market_id = ANY ($1::text[]) AND epoch < 0
 
+-- name: has_rehearsal
+-- This also runs before a migration, when the column may not exist.
+SELECT EXISTS (SELECT FROM market WHERE (to_jsonb(market) ->> 'is_rehearsal')::boolean)
+
+-- name: is_rehearsal
+SELECT is_rehearsal FROM market WHERE market_id = $1
+
+-- name: set_rehearsal
+UPDATE market SET is_rehearsal = $1 WHERE is_rehearsal <> $1 RETURNING market_id
+
+-- name: sequence_before
+SELECT coalesce(min(sequence) - 1, 0) FROM event WHERE market_id = $1 AND time >= $2
+
+-- name: erased_people
+SELECT erased_people FROM market WHERE market_id = $1
+
+-- name: add_pending_revocations
+UPDATE market SET
+    pending_sign_outs = pending_sign_outs || $2::text[],
+    pending_erasures = pending_erasures || $3::text[],
+    erased_people = ARRAY (SELECT unnest(erased_people || $3::text[]) ORDER BY 1)
+WHERE market_id = $1
+
+-- name: pending_revocations
+SELECT pending_sign_outs, pending_erasures FROM market WHERE market_id = $1
+
+-- name: clear_pending_revocations
+UPDATE market SET pending_sign_outs = '{}', pending_erasures = '{}' WHERE market_id = $1
+
+-- name: known_people
+-- Everybody for whom is_known is true.
+SELECT unnest(ARRAY[client_id, courier_id, vendor_id]) FROM job WHERE market_id = $1
+UNION SELECT person_id FROM person_history WHERE market_id = $1
+UNION SELECT courier_id FROM courier_phase WHERE market_id = $1
+UNION SELECT person_id FROM decision WHERE market_id = $1
+UNION SELECT reviewer_id FROM review_opinion WHERE market_id = $1
+UNION SELECT subject_id FROM review WHERE market_id = $1
+UNION SELECT client_id FROM webhook WHERE market_id = $1
+
 -- name: lock_restores
 SELECT pg_advisory_lock(7164190004)
 
@@ -45,3 +84,6 @@ WHERE (catalog_id, object_id) NOT IN (SELECT classid, objid FROM pg_depend WHERE
 SELECT name FROM unnest($1::text[]) AS name
 WHERE EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass(name) AND attname = 'market_id')
 ORDER BY name = 'market'
+
+-- name: last_migration
+SELECT max(number) FROM migration

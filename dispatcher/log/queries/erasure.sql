@@ -92,7 +92,8 @@ WHERE erasure.pseudonym IS NOT NULL OR person.hash IN (SELECT unnest(erased_peop
 UPDATE erasure SET events = $3 WHERE market_id = $1 AND person_id = $2
 
 -- name: remember_erased
-UPDATE market SET erased_people = ARRAY (SELECT DISTINCT unnest(array_append(erased_people, $2)) ORDER BY 1)
+-- A person appears once for each erasure, so that a restore can tell whether the backup has their latest.
+UPDATE market SET erased_people = ARRAY (SELECT unnest(array_append(erased_people, $2)) ORDER BY 1)
 WHERE market_id = $1
 
 -- name: rename_access

@@ -10,7 +10,7 @@ ON CONFLICT (market_id) DO UPDATE
 SET
     epoch = CASE WHEN market.epoch < 0 THEN market.epoch + 1 ELSE greatest(market.epoch + 1, excluded.epoch) END,
     last_sequence = greatest(market.last_sequence, (SELECT max(sequence) FROM event WHERE market_id = $1))
-RETURNING epoch, last_sequence, restored_sequence, pg_notify('gig_writer', market_id)
+RETURNING epoch, last_sequence, restored_sequence, is_rehearsal, pg_notify('gig_writer', market_id)
 
 -- name: acquire_after
 -- Fence the writer with the epoch $2, unless another process has already done so. After a failover, the log can
@@ -81,3 +81,14 @@ SELECT
 -- promotion only after the next checkpoint. A replica returns no row.
 SELECT system_identifier, ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint
 FROM pg_control_system() WHERE NOT pg_is_in_recovery()
+
+-- name: commit_synchronously
+-- Without this, a crash of the database could lose acknowledged events. Any other value is kept, and pinned for the
+-- session, so that reloading the server's configuration cannot turn it off.
+SELECT set_config('synchronous_commit', replace(current_setting('synchronous_commit'), 'off', 'on'), false)
+
+-- name: uses_roads
+SELECT uses_roads FROM market WHERE market_id = $1
+
+-- name: set_uses_roads
+UPDATE market SET uses_roads = $2 WHERE market_id = $1 AND uses_roads IS DISTINCT FROM $2

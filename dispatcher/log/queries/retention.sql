@@ -52,10 +52,26 @@ WHERE entered < $2 AND state = ANY ($3::smallint[])
     AND ($5 = '' OR courier_id = $5)
 ORDER BY entered DESC LIMIT $6
 
+-- name: open_review_bodies
+SELECT body FROM review WHERE market_id = $1 AND NOT decided
+
 -- name: delete_old_proof_files
+-- Files from before $2, except those of the jobs $4 and of jobs with an event since $3.
 DELETE FROM proof_file WHERE (market_id, job_id, sha256) IN (
-    SELECT market_id, job_id, sha256 FROM proof_file WHERE market_id = $1 AND time < $2 LIMIT $3
+    SELECT market_id, job_id, sha256 FROM proof_file
+    WHERE market_id = $1 AND time < least($2::timestamptz, $3) AND job_id <> ALL ($4::text[]) AND NOT EXISTS (
+        SELECT FROM job_history JOIN event USING (market_id, sequence)
+        WHERE market_id = $1 AND job_id = proof_file.job_id AND event.time >= $3
+    )
+    LIMIT $5
 )
 
 -- name: delete_old_texts
 DELETE FROM event_text WHERE market_id = $1 AND sequence <= $2
+
+-- name: proof_files_of_job
+-- A file whose request was refused has no event.
+SELECT sha256, time, length(content) AS size, substring(content FOR 16) AS start FROM proof_file
+WHERE market_id = $1 AND job_id = $2
+    AND EXISTS (SELECT FROM job_history WHERE market_id = $1 AND job_id = $2 AND kind = 'proof_added')
+ORDER BY time, sha256

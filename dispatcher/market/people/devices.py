@@ -11,7 +11,7 @@ from dispatcher.core.errors import NotFound, Unauthenticated, WrongState
 from dispatcher.core.ids import PSEUDONYM, parse_market_id
 from dispatcher.core.roles import Role
 from dispatcher.core.times import timestamp, timestamp_us
-from dispatcher.market.state.devices import device_key
+from dispatcher.market.state.devices import device_key, hash_person
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from gig.v1 import pb
@@ -70,7 +70,8 @@ def is_signed_out(state: MarketState, person_id: str, device_id: str, signed_in_
     if not access.sign_outs:
         return False
 
-    for name in state.standing.get_names(person_id):
+    names = state.standing.get_names(person_id)
+    for name in (*names, *(hash_person(state.secret, name) for name in names)):
         sign_outs = access.sign_outs.get(name)
         if (
             sign_outs is not None

@@ -115,6 +115,7 @@ from dispatcher.market.queries.people import (
     quiet_since_us,
     rating_book,
     reviews,
+    revocation_note,
     score_rules,
     works_since,
 )
@@ -240,6 +241,7 @@ __all__ = [
     "resolve_goods",
     "restore_gap",
     "reviews",
+    "revocation_note",
     "run_day",
     "score_rules",
     "setbacks",

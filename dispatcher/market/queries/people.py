@@ -17,7 +17,7 @@ from dispatcher.ledger.accounts import format_person_balance, get_open_accounts
 from dispatcher.market.engine.market import Market
 from dispatcher.market.job_model.stops import PICKUP
 from dispatcher.market.people import devices as access
-from dispatcher.market.people import personal_data
+from dispatcher.market.people import personal_data, revocations
 from dispatcher.market.people.profiles import get_profile
 from dispatcher.market.shared.client_limits import find_limits_holder, get_client_limits, open_job_count
 from dispatcher.market.state import couriers as courier_state
@@ -431,6 +431,14 @@ def has_invited_device(market: Market, role: Role, wall_us: int) -> bool:
         if record and record.device.kind == pb.DEVICE_KIND_INVITED and role in record.device.roles:
             return True
     return False
+
+
+def revocation_note(market: Market, event: pb.Event) -> pb.Event | None:
+    """Return the note that lets a restore repeat a recent event, if it took away access or used up an invitation."""
+    record = market.state.access.devices.get(event.token_renewed.device_id)
+    if record is not None and record.device.sign_in_time != event.token_renewed.wall_time:
+        return None
+    return revocations.to_note(market.state.secret, event)
 
 
 def is_signed_out(market: Market, person_id: str, device_id: str, signed_in_us: int, is_stated: bool) -> bool:

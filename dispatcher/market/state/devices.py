@@ -25,6 +25,13 @@ SESSION_US = 30 * DAY_US
 SIGN_OUT_RETENTION_US = 400 * DAY_US
 # Device kinds that never expire.
 KEY_KINDS = pb.DEVICE_KIND_CLIENT_KEY, pb.DEVICE_KIND_TRACKER_KEY
+# The start of a keyed hash that stands for a person in a sign-out that was repeated after a restore. No ID can have it.
+HASHED = "#"
+
+
+def hash_person(secret: bytes, person_id: str) -> str:
+    """Return the name under which a restored market repeats a person's sign-outs."""
+    return HASHED + keyed_hash(secret, pack(("signed out", person_id))).hex()
 
 
 def device_key(secret: bytes, person_id: str, device_id: str) -> bytes:

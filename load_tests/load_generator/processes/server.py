@@ -94,6 +94,8 @@ class ServerProcess:
             if self._role != "edge":
                 command += self.common_flags
             command += ["--http-address", "127.0.0.1:0", "--ready-file", str(ready_file)]
+            if self._role == "serve":
+                command.append("--without-backups")
             if self._role != "worker":
                 command += ["--grpc-address", "127.0.0.1:0"]
             if self.data_dir is not None:

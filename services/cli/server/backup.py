@@ -1,9 +1,10 @@
-"""`gig backup` and `gig restore`: back up and restore a server's database and files."""
+"""`gig backup`, `gig restore` and `gig go-live`: back up and restore a server's database and files."""
 
 from __future__ import annotations
 
 import json
 import shlex
+import sys
 import tempfile
 from collections.abc import Collection, Mapping
 from contextlib import ExitStack
@@ -18,17 +19,19 @@ import typer
 from dispatcher.core.formatting import format_moment, pluralise
 from dispatcher.core.times import timestamp_us
 from dispatcher.log.backup import BackupError, find_parts, read_parts
+from dispatcher.log.sql import query
 from dispatcher.log.store import LogStore, open_pool
 from dispatcher.log.verification import LogVerifier
 from dispatcher.market.operations.apply import SKIPPED_JOB_NUMBERS
 from gig.v1 import pb
 from services.backups import restoring
-from services.backups.folder import check_backup, list_backups
+from services.backups.destination import find_destination
+from services.backups.folder import check_backup, list_backups, read_newest_manifest
 from services.backups.writing import write_backup
 from services.cli import options
 from services.cli.failures import USAGE, fail, report_violations, warn
 from services.cli.output import show_progress
-from services.cli.stored_log import check_stored_log, find_stored_database, run_database
+from services.cli.stored_log import check_stored_log, find_stored_database, open_database, run_database
 from services.runtime.process import exit_on_termination
 from services.runtime.progress import progress_bar
 from services.runtime.settings import Settings, resolve
@@ -49,8 +52,18 @@ Until = Annotated[
         help="Sequence number of the last event to restore. Projections are rebuilt.", min=2, show_default="all"
     ),
 ]
+Live = Annotated[
+    bool | None,
+    typer.Option(
+        "--live/--rehearsal",
+        help="Whether this replaces the real market. A rehearsal sends no webhooks or push messages, and backs up only "
+        "to its data directory, until you run `gig go-live`.",
+        show_default="ask at a terminal, otherwise a rehearsal",
+    ),
+]
+WITHOUT_NOTES = "this backup has no notes of later sign-outs, key revocations and erasures: redo any that were made"
 AFTER_RESTORE = f"""\
-Everything after this point is missing. Redo any erasures, sign-outs and key revocations made since then.
+Everything after this point is missing.
 Devices that have renewed their session since then need a new invitation.
 Courier pages and log witnesses that saw later events will warn that the history has changed, citing this restore.
 Job numbers jump ahead by {SKIPPED_JOB_NUMBERS:,}, so that new jobs do not reuse the numbers of lost ones."""
@@ -63,16 +76,20 @@ async def backup(
     """Back up the server's database (all markets), photos, settings, policy, zones, keys and map.
 
     Safe to use while the server is running. Old backups are then pruned, keeping all backups from the last day and one
-    per day for 30 days.
+    per day for 30 days. The default directory, in the data directory, keeps only a few.
     """
-    folder = folder or settings.backups
-    if folder is None:
+    if not folder and not settings.backups and (settings.database_url or settings.without_backups):
         fail("specify a backup directory, or configure the backups setting", USAGE)
     if verify:
-        await _verify(folder, settings, as_json=as_json)
+        await _verify(folder or settings.backups or settings.local_backups, settings, as_json=as_json)
         return
 
     with run_database(await find_stored_database(settings), settings) as dsn, progress_bar("backing up"):
+        destination = await find_destination(settings, dsn)
+        folder = folder or destination.folder or settings.local_backups
+        newest = read_newest_manifest(folder)
+        if destination.is_rehearsal and newest and not newest.is_rehearsal and folder != settings.local_backups:
+            raise BackupError(f"{folder} has the real market's backups, and this is a restored copy: run gig go-live")
         path, manifest = await write_backup(folder, settings, dsn)
 
     sequences = {market_id: log.last_sequence for market_id, log in manifest.logs.items()}
@@ -128,11 +145,14 @@ async def _verify(folder: Path, settings: Settings, *, as_json: bool) -> None:
 
 
 @options.with_stored_log("roads")
-async def restore(folder: Source, settings: Settings, until: Until = None, as_json: options.Json = False) -> None:
+async def restore(
+    folder: Source, settings: Settings, live: Live = None, until: Until = None, as_json: options.Json = False
+) -> None:
     """Restore a backup into the current directory, which should be empty. Then run `gig serve` to resume service.
 
     The embedded database goes into --data-dir, the data directory in the backup's settings, or else the default one.
 
+    Sign-outs, key revocations and erasures that were noted in the backup directory later are repeated at startup.
     Existing markets and files are never overwritten, and a failed or interrupted restore cleans up after itself.
     Backups from version 0.3.0, which contain only the event log, are also supported. Exits with code 1 if the data is
     corrupt.
@@ -150,6 +170,9 @@ async def restore(folder: Source, settings: Settings, until: Until = None, as_js
             raise BackupError(f"--until needs --market with one of the backup's markets, such as {market_id}")
         _check_until(until, manifest.logs[market_id].last_sequence)
 
+    if live is None and sys.stdin.isatty():
+        live = typer.confirm("Will this replace the real market? Answer no for a rehearsal", default=None, err=True)
+
     verifier = LogVerifier()
     with exit_on_termination(), ExitStack() as undo:
         settings = restoring.restore_settings(path, manifest, settings, undo)
@@ -164,6 +187,7 @@ async def restore(folder: Source, settings: Settings, until: Until = None, as_js
                     await restoring.restore_database(path, manifest, dsn, settings.postgres_bin, damaged, report_share)
 
                 async with await open_pool(dsn, 2) as pool:
+                    has_notes = await restoring.prepare_first_start(pool, path, manifest, is_live=bool(live))
                     if until is not None:
                         with show_progress("restoring", until) as report:
                             verifier = await restoring.replay_until(pool, market_id, until, report)
@@ -171,10 +195,23 @@ async def restore(folder: Source, settings: Settings, until: Until = None, as_js
                     last = await _fetch_last_event(pool, market_id)
             undo.pop_all()
 
-    if settings.backups:
-        warn(f"this market backs up to {settings.backups}: if this is a test restore, remove backups from gig.toml")
+    if not has_notes:
+        warn(WITHOUT_NOTES)
+    if not live:
+        warn("this is a rehearsal, without webhooks, push messages or the usual backups: to end it, run `gig go-live`")
     paths: dict[str, Path] = {name: restoring.locate_file(saved, settings) for name, saved in manifest.paths.items()}
     _report(last, market_id, _build_serve_command(settings, manifest.logs, paths), verifier, damaged, as_json=as_json)
+
+
+@options.with_settings("database_url", "data_dir")
+async def go_live(settings: Settings) -> None:
+    """Make a restored copy the real market: resume its webhooks, push messages and usual backups.
+
+    Stop the original server first. The copy's server can keep running, and follows within a few seconds.
+    """
+    async with open_database(await find_stored_database(settings), settings, size=1) as pool:
+        rows = await pool.fetch(query("set_rehearsal"), False)
+    typer.echo("This copy is now live." if rows else "This database is already live.")
 
 
 async def _restore_log_files(folder: Path, settings: Settings, until: int | None, *, as_json: bool) -> None:
@@ -197,6 +234,7 @@ async def _restore_log_files(folder: Path, settings: Settings, until: int | None
             undo.pop_all()
 
     warn("this backup contains only the log: no settings, keys, roads, photos, signatures or webhooks")
+    warn(WITHOUT_NOTES)
     command = _build_serve_command(settings, [market_id], {"roads": settings.roads} if settings.roads else {})
     _report(last, market_id, command, verifier, {}, as_json=as_json)
 

@@ -154,6 +154,9 @@ def _format_markets(presence: pb.Presence) -> str:
 WORKER_SETTINGS = (
     "database_url",
     "backups",
+    "without_backups",
+    "upgrade_without_backup",
+    "without_roads",
     "postgres_bin",
     "market",
     "markets",
@@ -219,6 +222,7 @@ WORKER_HELP = {
     "matchers",
     "snapshot_every",
     "ready_file",
+    "without_roads",
     "public_url",
     "allow_private_endpoints",
     "prometheus_url",

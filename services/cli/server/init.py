@@ -117,7 +117,7 @@ def init(
     dispatch: Annotated[str | None, _build_option("dispatch", "assign")] = None,
     pay: Annotated[str | None, _build_option("pay")] = None,
     pay_per_km: Annotated[str | None, _build_option("pay_per_km", "0")] = None,
-    backups: Annotated[str | None, _build_option("backups", "no backups")] = None,
+    backups: Annotated[str | None, _build_option("backups", "a few in the data directory")] = None,
     extract: Annotated[str | None, _build_option("extract")] = None,
     centre: Annotated[str | None, _build_option("centre", "the time zone's city")] = None,
     force: Annotated[bool, typer.Option("--force", help="Overwrite existing settings, policy and map.")] = False,
@@ -168,7 +168,7 @@ def init(
         (folder / FILE).write_text(market_folder.render_settings(choices, profiles), "utf-8")
     typer.echo(f"\nCreated {folder / FILE} (settings) and {folder / POLICY_FILE} (prices, pay and rules).")
     if not choices.backups:
-        typer.echo(f"Backups are turned off. To enable hourly backups, set `backups` in {FILE}.")
+        typer.echo(f"Backups share the data's disk. To survive its failure, set `backups` in {FILE} to another disk.")
 
     with exit_on_error():
         _provide_postgres(folder)

@@ -74,7 +74,7 @@ SETTINGS = """\
 market = "{market}"
 data_dir = "{data_dir}"
 
-# Folder for hourly backups, ideally on a separate disk.
+# Folder for hourly backups, ideally on a separate disk. Without it, a few are kept in data_dir.
 {backups}
 
 # Only loaded the first time the server starts. To apply later changes, run `gig policy publish`.

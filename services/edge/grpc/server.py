@@ -18,6 +18,7 @@ from services.edge.auth.tokens import MAX_TOKEN_LENGTH
 from services.edge.grpc import standard_services
 from services.edge.grpc.handlers import ServiceHandler
 from services.edge.grpc.standard_services import AnonymousCalls, BoundedHealth
+from services.edge.http.requests import FORWARDING_HEADERS
 from services.edge.serve import CallMetrics
 from services.runtime.metrics import PortTaken
 
@@ -61,6 +62,7 @@ class RpcOptions:
         connections: The maximum number of open connections.
         credentials: The TLS credentials, or None to serve without TLS.
         token_required: The standard services (health, reflection) that require a token, as all API methods do.
+        token_required_remotely: Those that require one in a request that came through a proxy.
         probe_address: An additional private socket to listen on, for QueueProbe.
     """
 
@@ -69,6 +71,7 @@ class RpcOptions:
     connections: int
     credentials: grpc.ServerCredentials | None = None
     token_required: frozenset[str] = frozenset()
+    token_required_remotely: frozenset[str] = frozenset()
     probe_address: str = ""
 
 
@@ -86,8 +89,7 @@ class RpcServer:
             # A gateway may multiplex all its streams and unary RPCs over one connection.
             ("grpc.max_concurrent_streams", admission.limits.quotas.streams + CALLS_PER_CONNECTION),
         )
-        prefixes = tuple(path for name, paths in PATHS.items() if name in options.token_required for path in paths)
-        interceptors = [ServiceHandler(worker, admission, metrics), TokenRequired(admission, prefixes)]
+        interceptors = [ServiceHandler(worker, admission, metrics), TokenRequired(admission, options)]
         self._server = grpc.aio.server(options=grpc_options, interceptors=interceptors)
 
         names = [service.full_name for service in SERVICES.values()]
@@ -126,11 +128,12 @@ class RpcServer:
 
 
 class TokenRequired(grpc.aio.ServerInterceptor):
-    """An interceptor that requires a valid token, with any role, for paths that start with one of ``prefixes``."""
+    """An interceptor that requires a valid token, with any role, for the standard services that are not public."""
 
-    def __init__(self, admission: AdmissionControl, prefixes: tuple[str, ...]) -> None:
+    def __init__(self, admission: AdmissionControl, options: RpcOptions) -> None:
         self._admission = admission
-        self._prefixes = prefixes
+        self._prefixes = _list_prefixes(options.token_required)
+        self._remote_prefixes = _list_prefixes(options.token_required_remotely)
 
     async def intercept_service(
         self,
@@ -138,7 +141,9 @@ class TokenRequired(grpc.aio.ServerInterceptor):
         handler_call_details: grpc.HandlerCallDetails,
     ) -> grpc.RpcMethodHandler[Any, Any] | None:
         handler = await continuation(handler_call_details)
-        if handler is None or not handler_call_details.method.startswith(self._prefixes):
+        is_proxied = any(name in FORWARDING_HEADERS for name, _ in handler_call_details.invocation_metadata or ())
+        prefixes = self._prefixes + (self._remote_prefixes if is_proxied else ())
+        if handler is None or not handler_call_details.method.startswith(prefixes):
             return handler
 
         try:
@@ -146,6 +151,10 @@ class TokenRequired(grpc.aio.ServerInterceptor):
         except DispatchError as error:
             return _build_refusal_handler(handler, errors.to_status(error))
         return handler
+
+
+def _list_prefixes(names: frozenset[str]) -> tuple[str, ...]:
+    return tuple(path for name, paths in PATHS.items() if name in names for path in paths)
 
 
 def _build_refusal_handler(handler: grpc.RpcMethodHandler[Any, Any], status: Any) -> grpc.RpcMethodHandler[Any, Any]:

@@ -18,7 +18,7 @@ from dispatcher.core.exhaustive import require_exhaustive
 from services.calls import errors
 from services.calls.caller import MARKET
 from services.calls.errors import CODES_BY_NUMBER, failure_to_status
-from services.runtime.settings import is_local
+from services.runtime.settings import is_local, is_local_host
 from services.runtime.tasks import time_limit
 
 # --- Bodies
@@ -113,6 +113,10 @@ def _too_large_error(max_bytes: int) -> HttpRefusal:
 
 # The public_url setting, which may be empty.
 PUBLIC_URL = web.AppKey("public_url", str)
+# The headers that proxies add.
+FORWARDING_HEADERS = frozenset(
+    {"forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip"}
+)
 
 
 def get_own_origin(request: web.Request) -> str:
@@ -128,6 +132,15 @@ def get_client_address(request: web.Request) -> str:
         last_address = forwarded_for.rpartition(",")[2].strip()
         return last_address or peer
     return peer
+
+
+def is_local_request(request: web.Request) -> bool:
+    """Return whether a request is from this machine, rather than through a proxy or from a site that rebinds DNS."""
+    return (
+        is_local(f"{request.remote}:0")
+        and is_local_host(request.headers.get(hdrs.HOST, ""))
+        and not any(name in request.headers for name in FORWARDING_HEADERS)
+    )
 
 
 # --- Market selection

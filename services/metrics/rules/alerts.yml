@@ -252,6 +252,13 @@ groups:
           summary: "The last backup failed, or the latest one is more than 3 hours old"
           description: "If the disk fails now, all jobs and pay recorded since the latest backup will be lost. Check the desk and the server log for the cause. Mount the backup disk or free up space on it."
           runbook_url: "{{ $externalLabels.page }}/runbook#BackupMissing"
+      - alert: RestoreNotLive
+        expr: gig_rehearsal == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.market }}: this restored copy has not gone live"
+          description: "It sends no webhooks or push messages, and backs up only to its data directory. If it is the real market, run gig go-live."
+          runbook_url: "{{ $externalLabels.page }}/runbook#RestoreNotLive"
       - alert: DiskSpaceLow
         expr: gig_disk_free_bytes < 0.1 * gig_disk_size_bytes and gig_disk_free_bytes < 10e9
         for: 5m

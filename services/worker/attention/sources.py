@@ -317,7 +317,7 @@ RESTORE_NOTICE_US = 3 * 24 * 3600 * SECOND
 
 
 def find_backup_problems(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
-    """Yield an item if the last backup failed or the latest successful one is too old."""
+    """Yield an item if the last backup failed, or the latest successful one is too old or on the data's disk."""
     status = sources.limits.backups
     if status is None:
         return
@@ -327,6 +327,8 @@ def find_backup_problems(sources: OverviewSources) -> Iterator[pb.AttentionItem]
         problem = f"The last backup failed: {status.failure}. The server retries every 5 min."
     elif age_us > MAX_BACKUP_AGE_S * SECOND:
         problem = "The next backup has not finished yet. If this persists, check the backup disk."
+    elif status.shares_disk and not sources.runtime.database.store.is_rehearsal:
+        problem = "Backups share the data's disk, so a disk failure would lose both. Set backups to another disk."
     else:
         return
 
@@ -358,7 +360,18 @@ def find_low_disks(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
 
 
 def find_recent_restore(runtime: MarketRuntime) -> Iterator[pb.AttentionItem]:
-    """Yield an item if the market was restored from a backup within the last three days."""
+    """Yield an item if the market was restored within the last three days, and another until it goes live."""
+    if runtime.database.store.is_rehearsal:
+        yield pb.AttentionItem(
+            id=runtime.market.derive_id("rehearsal", runtime.market_id),
+            kind=pb.ATTENTION_KIND_RESTORED,
+            since=timestamp(runtime.clock.now() // SECOND * SECOND),
+            sentence=(
+                "This restored copy sends no webhooks or push messages, and backs up only to its data directory. If it "
+                "is the real market, run gig go-live."
+            ),
+        )
+
     gap = queries.restore_gap(runtime.market)
     if gap is None or runtime.clock.now() > gap[1] + RESTORE_NOTICE_US:
         return
@@ -370,8 +383,7 @@ def find_recent_restore(runtime: MarketRuntime) -> Iterator[pb.AttentionItem]:
         since=timestamp(gap[0]),
         sentence=(
             f"The market was restored from a backup. Work from {start} to {end} is missing. Enter its jobs and "
-            "payments again, repeat its erasures and sign-outs, and revoke its revoked keys again. Some phones need a "
-            "new invitation. This notice stays for 3 days."
+            "payments again. Some phones need a new invitation. This notice stays for 3 days."
         ),
     )
 

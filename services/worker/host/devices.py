@@ -94,6 +94,7 @@ async def sign_out(
     )
     await runtime.submit(command, lambda _market: runtime.sign_outs.end_streams(person_id))
     runtime.pushes.delete_ended()
+    await runtime.revocation_notes.save()
 
     remaining_ids = {device.device_id for device in list_devices(runtime, person_id)}
     return [device for device in devices_before if device.device_id not in remaining_ids]
@@ -130,6 +131,8 @@ async def _renew(runtime: MarketRuntime, token: str, attempt: str) -> pb.Session
         )
     )
     session = await runtime.submit(command, lambda market: _build_session(market, successor))
+    if token.startswith(CODE):
+        await runtime.revocation_notes.save()
 
     if session.expires_s * SECOND > wall_us():
         return session

@@ -7,14 +7,12 @@ import logging
 from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass
 
-import asyncpg
-
 from dispatcher.core.errors import MarketUnavailable, StaleWriter, TablesBehind
 from dispatcher.log.projections import Projections, Rows
-from dispatcher.log.sql import DATABASE_ERRORS
+from dispatcher.log.sql import DATABASE_ERRORS, is_outage
 from dispatcher.log.store import FROM_THE_END
 from services.runtime.failures import Failures, Loop
-from services.runtime.logs import SAFE_SQLSTATE_CLASSES, redact_error
+from services.runtime.logs import redact_error
 from services.runtime.tasks import wait_for
 from services.worker.host.applied_event import AppliedEvent
 
@@ -25,8 +23,6 @@ COLLECT_S = 0.25
 RETRY_S = 1.0
 # The maximum number of events per transaction. Building their rows blocks the event loop.
 BATCH_SIZE = 1_000
-# SQLSTATE classes for errors caused by the database server, transactions or locks, rather than by the rows.
-TEMPORARY_ERROR_CLASSES = SAFE_SQLSTATE_CLASSES | {"25", "40", "55"}
 
 
 def _is_cancelled() -> bool:
@@ -41,13 +37,6 @@ async def _pause_after(error: Exception) -> None:
         raise asyncio.CancelledError from error
     log.warning("the projections are waiting for the database: %s", redact_error(error))
     await asyncio.sleep(RETRY_S)
-
-
-def _is_caused_by_rows(error: Exception) -> bool:
-    """Return whether the error was caused by the rows themselves, in which case retrying them would fail again."""
-    if isinstance(error, asyncpg.PostgresError) and error.sqlstate is not None:
-        return str(error.sqlstate)[:2] not in TEMPORARY_ERROR_CLASSES
-    return not isinstance(error, DATABASE_ERRORS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -205,7 +194,7 @@ class Projector:
             except Exception as error:  # building the rows for a corrupt event can raise any exception
                 if _is_cancelled():
                     raise asyncio.CancelledError from error
-                if _is_caused_by_rows(error) or (isinstance(error, TimeoutError) and len(batch) > 1):
+                if not is_outage(error) or (isinstance(error, TimeoutError) and len(batch) > 1):
                     return error
                 await _pause_after(error)
             else:

@@ -23,7 +23,7 @@ from gig.v1 import pb
 from services.calls.caller import Caller
 from services.runtime.clock import MarketClock
 from services.runtime.logs import redact_error
-from services.runtime.outbound import OnlyStatus, find_private_address, open_guarded_session
+from services.runtime.outbound import OnlyStatus, find_private_address, open_guarded_session, parse_retry_after
 from services.runtime.tasks import end_tasks
 from services.worker.host.memory import Database
 from services.worker.host.sign_outs import wall_us
@@ -41,6 +41,8 @@ MAX_SENDING = 500
 TIMEOUT_S = 10.0
 # The delay before each attempt, in wall seconds.
 PAUSES_S = (0.0, 2.0, 10.0)
+# If a push service asks for a longer delay than this, the message is dropped, because it would occupy a sending slot.
+MAX_PAUSE_S = 120.0
 # The TTL for alerts without a deadline, in wall seconds.
 DEFAULT_TTL_S = 3600
 # A locked phone cannot renew a short-lived JWT, so subscriptions stay valid for at least the length of a shift.
@@ -68,6 +70,7 @@ class Pushes:
         self._market = market
         self._clock = clock
         self._allow_private = allow_private
+        self._store = database.store
         self._pool = database.pool
         self._market_id = database.store.market_id
 
@@ -159,6 +162,9 @@ class Pushes:
 
     def send(self, courier_id: str, alert: Alert, until_us: int = 0) -> None:
         """Send an alert to a courier's devices in the background. It expires at ``until_us`` (market time), if set."""
+        if self._store.is_rehearsal:
+            return
+
         for record in self.get_subscriptions(courier_id):
             self._start(courier_id, partial(self._deliver, courier_id, record, alert, until_us))
 
@@ -173,15 +179,21 @@ class Pushes:
 
     async def _deliver(self, courier_id: str, record: pb.KeptSubscription, alert: Alert, until_us: int) -> None:
         body, headers = await asyncio.to_thread(_build_message, record, alert, self._market().derive_key(VAPID))
-        for pause_s in PAUSES_S:
-            await asyncio.sleep(pause_s)
-            left_s: float = DEFAULT_TTL_S
+        status = 0
+        retry_after_s = 0.0
+        for usual_pause_s in PAUSES_S:
+            pause_s = max(usual_pause_s, retry_after_s)
+            left_s = DEFAULT_TTL_S - pause_s
             if until_us:
-                left_s = (until_us - self._clock.now()) / SECOND / self._clock.speed
+                left_s = (until_us - self._clock.now()) / SECOND / self._clock.speed - pause_s
             if left_s <= 0:
                 return
+            if pause_s > MAX_PAUSE_S:
+                break
 
-            status = await self._post(record.subscription.endpoint, body, headers | {"TTL": str(int(left_s))})
+            await asyncio.sleep(pause_s)
+            headers["TTL"] = str(int(left_s))
+            status, retry_after_s = await self._post(record.subscription.endpoint, body, headers)
             if status and status < HTTPStatus.TOO_MANY_REQUESTS:
                 break
 
@@ -192,8 +204,8 @@ class Pushes:
                 "the push service %s did not accept a message: %s", get_push_host(record), status or "no response"
             )
 
-    async def _post(self, url: str, body: bytes, headers: dict[str, str]) -> int:
-        """Post a message and return the HTTP status, or 0 if there is no response."""
+    async def _post(self, url: str, body: bytes, headers: dict[str, str]) -> tuple[int, float]:
+        """Post a message. Return the HTTP status, or 0 if there is no response, and the seconds of any Retry-After."""
         if self._session is None:
             self._session = open_guarded_session(
                 allow_private=self._allow_private, timeout=aiohttp.ClientTimeout(TIMEOUT_S)
@@ -202,11 +214,11 @@ class Pushes:
         try:
             exact_url = URL(url, encoded=True)
             async with self._session.post(exact_url, data=body, headers=headers, allow_redirects=False) as response:
-                return response.status
+                return response.status, parse_retry_after(response.headers.get("Retry-After", ""))
         except OnlyStatus as error:
-            return error.status
+            return error.status, 0.0
         except (aiohttp.ClientError, TimeoutError):
-            return 0
+            return 0, 0.0
 
 
 def get_push_host(record: pb.KeptSubscription) -> str:

@@ -10,6 +10,7 @@ from datetime import timedelta
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.media_types import detect_media_type
 from dispatcher.core.roles import Role
 from dispatcher.core.time_zones import to_local_day
 from dispatcher.core.times import duration, timestamp, timestamp_us
@@ -34,7 +35,6 @@ from services.worker.host.market_runtime import MarketRuntime
 from services.worker.host.web_push import VAPID, derive_public_key
 from services.worker.methods.language import load_language
 from services.worker.methods.writes import build_command, write
-from services.worker.privacy.media_types import detect_media_type
 from services.worker.streams.offer_stream import Connect, stream_offers
 from services.worker.streams.sessions import Sessions
 from services.worker.streams.watches import CourierViews

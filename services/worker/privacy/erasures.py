@@ -21,6 +21,7 @@ from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, Exhausted, MarketUnavailable, WrongState
 from dispatcher.core.ids import PSEUDONYM
+from dispatcher.core.roles import Role
 from dispatcher.log.privacy import erasure
 from dispatcher.log.privacy.erasure import check_known, is_known
 from dispatcher.log.sql import DATABASE_ERRORS, fetch_only_row, query
@@ -124,6 +125,7 @@ async def _carry_out_rest(parts: ErasureParts, dsn: str, person_id: str, pseudon
 
     await runtime.pushes.replace(person_id, lambda _record: True)
     await pool.execute(query("remember_erased"), runtime.market_id, runtime.market.derive_id("erased", person_id))
+    await runtime.revocation_notes.save()
     await pool.execute(query("end_erasure"), runtime.market_id, person_id)
     return Erasure(erased.pseudonym, events)
 
@@ -237,6 +239,18 @@ class Erasures:
             if current.task.cancelled():
                 raise MarketUnavailable("NOT_ACCEPTING", "the market is stopping; try again") from None
             raise
+
+    async def repeat(self, person_id: str) -> None:
+        """Erase a person whom a restore has brought back, or postpone that while the backup shows them at work."""
+        try:
+            if person_id in self._in_progress:
+                await self._in_progress[person_id].task
+            else:
+                await self._begin(person_id, None, "", self._erase_in_turn(None, person_id)).task
+        except WrongState:
+            key = commands.RequestKey(Role.OPERATOR, "", "restore", (secrets.token_hex(),), 0)
+            command = Command(commands.PostponeErasure(person_id=person_id, erasure=key))
+            await self._runtime.submit(command, lambda _market: None)
 
     async def _find_earlier(self, request_key: commands.RequestKey) -> tuple[str, Erasure | None]:
         """Return the pseudonym from this request's earlier erasure (or ""), and the result if that has completed."""

@@ -17,6 +17,7 @@ from google.protobuf.json_format import MessageToDict
 from google.protobuf.message import Message
 
 from dispatcher.core.events import event_body, get_bodies_with, get_event_shift
+from dispatcher.core.media_types import detect_media_type
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.privacy import (
@@ -41,7 +42,6 @@ from services.worker.host.market_runtime import MarketRuntime
 from services.worker.host.memory import Readings
 from services.worker.privacy.courier_trail import CourierTrail, Row
 from services.worker.privacy.export_schema import SCHEMA_FILE, build_schema
-from services.worker.privacy.media_types import detect_media_type
 
 log = logging.getLogger(__name__)
 

@@ -7,10 +7,8 @@ import random
 import re
 import secrets
 import string
-import time
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from email.utils import parsedate_to_datetime
 from types import TracebackType
 from typing import Self
 from urllib.parse import quote
@@ -19,7 +17,7 @@ import aiohttp
 from standardwebhooks import Webhook
 from yarl import URL
 
-from services.runtime.outbound import OnlyStatus, PrivateAddress, open_guarded_session
+from services.runtime.outbound import OnlyStatus, PrivateAddress, open_guarded_session, parse_retry_after
 
 # --- Sending
 
@@ -99,9 +97,7 @@ class Sender:
             async with self._session.post(
                 _to_verbatim_url(url), data=body, headers=headers, allow_redirects=False
             ) as response:
-                return EndpointResponse(
-                    response.status, "", _parse_retry_after(response.headers.get("Retry-After", ""))
-                )
+                return EndpointResponse(response.status, "", parse_retry_after(response.headers.get("Retry-After", "")))
         except OnlyStatus as error:
             return EndpointResponse(error.status)
         except aiohttp.ConnectionTimeoutError:
@@ -127,17 +123,6 @@ def build_test_event() -> tuple[str, bytes]:
     now = datetime.now(UTC).isoformat(timespec="seconds").replace("+00:00", "Z")
     body = json.dumps({"type": "webhook_test", "timestamp": now, "data": {}})
     return f"test-{secrets.token_hex(8)}", body.encode()
-
-
-def _parse_retry_after(retry_after: str) -> float:
-    """Parse a Retry-After header (a number or a date) into a delay in seconds. Return 0 if it is invalid."""
-    if retry_after.isdecimal():
-        return float(retry_after[:9])
-
-    try:
-        return max(parsedate_to_datetime(retry_after).timestamp() - time.time(), 0.0)
-    except (ValueError, OverflowError):
-        return 0.0
 
 
 # --- Retries

@@ -82,6 +82,9 @@ class WebhookService:
 
     async def test_webhook(self, call: Call[pb.TestWebhookRequest]) -> pb.TestWebhookResponse:
         row = await self._fetch_row("webhook", call.request.client_id, call.request.name)
+        if self._runtime.database.store.is_rehearsal:
+            return pb.TestWebhookResponse(failure="not sent: this restored copy sends no webhooks until `gig go-live`")
+
         async with Sender(allow_private=self.options.allow_private, limit_s=TEST_LIMIT_S) as sender:
             response = await sender.send(row["url"], row["secret"], *build_test_event())
         return pb.TestWebhookResponse(failure=response.failure)
@@ -107,7 +110,7 @@ class WebhookService:
     async def _change(self, statement: str, client_id: str, name: str, *values: object) -> asyncpg.Record:
         """Stop a webhook's task and modify its row. Tasks then restart from the stored rows, even if this fails."""
         async with self._lock:
-            self._update_soon()
+            self.update_soon()
             await self._end(client_id, name)
             return await self._fetch_row(statement, client_id, name, *values)
 
@@ -117,13 +120,13 @@ class WebhookService:
         """Wake the deliveries affected by a batch of durable events."""
         for applied in batch:
             if applied.kind == "market_resumed":
-                self._update_soon(resumed_after=applied.event.sequence - 1)
+                self.update_soon(resumed_after=applied.event.sequence - 1)
             elif self._deliveries:
                 self._note(applied)
 
     def _note(self, applied: AppliedEvent) -> None:
         if applied.kind == "erasure_completed" or applied.event.signed_out.everywhere:
-            self._update_soon()
+            self.update_soon()
 
         for delivery in self._by_name.values():
             delivery.note(applied.kind)
@@ -138,7 +141,8 @@ class WebhookService:
         for key in [*self._deliveries]:
             await self._end(*key)
 
-    def _update_soon(self, resumed_after: int = 0) -> None:
+    def update_soon(self, resumed_after: int = 0) -> None:
+        """Bring the delivery tasks into line with the stored webhooks, in the background."""
         if not self._stopped:
             start_task(self._retry_until_done(partial(self._update, resumed_after)), self._updates)
 
@@ -161,6 +165,9 @@ class WebhookService:
             rows = {}
             for row in await self._pool.fetch(query("webhooks"), market_id, ""):
                 rows[row["client_id"], row["name"]] = await self._pause_if_signed_out(row)
+
+            if self._runtime.database.store.is_rehearsal:
+                rows.clear()
 
             for key in self._deliveries.keys() - rows.keys():
                 await self._end(*key)

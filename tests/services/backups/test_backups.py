@@ -14,6 +14,7 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import asyncpg
@@ -28,12 +29,13 @@ from dispatcher.log.files import write_log
 from dispatcher.log.store import LogStore, open_pool
 from gig.v1 import pb
 from services.backups import restoring, schedule, writing
+from services.backups.destination import back_up_before_migration, find_destination
 from services.backups.dumps import split_password
-from services.backups.folder import date_backups, list_backups, select_kept
+from services.backups.folder import date_backups, list_backups, select_kept, select_kept_locally
 from services.cli.main import app
 from services.edge.auth.issuing import KEY_FILE, load_development_issuer
 from services.local.postgres import EmbeddedPostgres
-from services.runtime.settings import resolve
+from services.runtime.settings import Settings, resolve
 from services.worker.recovery.restoring import restore
 from tests.support.kit import MarketHarness
 
@@ -67,6 +69,10 @@ class Site:
 
     async def back_up(self, *options: object) -> Result:
         return await self.gig("backup", "--config", self.root / "market/gig.toml", *options)
+
+    async def schedule(self, settings: Settings) -> schedule.BackupSchedule:
+        destination = await find_destination(settings, self.dsn)
+        return schedule.BackupSchedule(destination, settings, self.dsn, CollectorRegistry())
 
     async def execute(self, statement: str, dsn: str = "") -> None:
         connection = await asyncpg.connect(dsn or self.dsn)
@@ -399,7 +405,7 @@ async def test_the_command_and_the_server_fail_a_backup_and_name_the_missing_fil
         file.write_text('[main]\npolicy = "own-policy"', "utf-8")
     with Path("gig.toml").open("a", encoding="utf-8") as settings_file:
         settings_file.writelines(f'{name} = "{name}.file"\n' for name in names)
-    backups = schedule.BackupSchedule(site.backups, resolve({}, Path("gig.toml")), site.dsn, CollectorRegistry())
+    backups = await site.schedule(resolve({}, Path("gig.toml")))
 
     before = site.read_backups()
     for file in (*files, Path("gig.toml")):
@@ -440,7 +446,8 @@ async def test_a_backup_that_fails_prunes_expired_backups_but_not_the_last_good_
     monkeypatch.setattr(writing.shutil, "copyfile", fill_disk)  # after the dump and the new photo are written
     assert "no space left" in (await site.back_up()).stderr
     kept = expired[1:] if is_newest_damaged else expired[2:]
-    assert sorted(site.backups.iterdir()) == [site.backups / ".gig-backups", *kept, site.backups / "files"]
+    marker, files, notes = (site.backups / name for name in (".gig-backups", "files", "revocations"))
+    assert sorted(site.backups.iterdir()) == [marker, *kept, files, notes]
     assert [*(site.backups / "files").iterdir()] == [site.backups / "files" / PHOTO_SHA256]
 
 
@@ -461,13 +468,59 @@ async def test_a_server_backs_up_before_an_upgrade_and_not_at_other_starts(
 ) -> None:
     monkeypatch.setattr(schedule, "run_in_child", asyncio.to_thread)
     settings = resolve({}, site.root / "market/gig.toml")
-    backups = schedule.BackupSchedule(site.backups, settings, site.dsn, CollectorRegistry())
+    backups = await site.schedule(settings)
     await backups.back_up_before_upgrade()
     assert len(list_backups(site.backups)) == 1
 
     monkeypatch.setattr(schedule, "load_migrations", lambda: [(9999, "")])
     await backups.back_up_before_upgrade()
     assert (len(list_backups(site.backups)), backups.status.failure) == (2, "")
+
+
+async def test_by_default_a_few_backups_are_kept_and_none_fills_the_disk(site: Site, monkeypatch) -> None:
+    settings = resolve({"data_dir": site.root / "market/data"})
+    folder = (await find_destination(settings, site.dsn)).folder
+    assert folder == site.root / "market/data/backups"
+    assert (await find_destination(resolve({"without_backups": True}), site.dsn)).folder is None
+    await writing.write_backup(folder, settings, site.dsn)
+    newest, _ = await writing.write_backup(folder, settings, site.dsn)
+
+    monkeypatch.setattr(shutil, "disk_usage", lambda _path: SimpleNamespace(total=10**12, free=2 * 10**9))
+    with pytest.raises(BackupError, match="could fill the database's disk"):
+        await writing.write_backup(folder, settings, site.dsn)
+    assert list_backups(folder) == [newest]
+
+
+def test_the_data_directory_keeps_at_most_four_hourly_backups() -> None:
+    kept = set()
+    for hour in range(100):
+        now = datetime(2031, 5, 16, tzinfo=UTC) + timedelta(hours=hour)
+        kept = select_kept_locally({*kept, now}, now)
+        assert now in kept
+        assert len(kept) <= 4
+        assert hour < 48 or now - min(kept) >= timedelta(days=1)
+
+
+async def test_the_embedded_database_is_not_migrated_without_a_backup(site: Site, monkeypatch) -> None:
+    monkeypatch.setattr(schedule, "run_in_child", asyncio.to_thread)
+    await site.execute("DELETE FROM migration WHERE number = (SELECT max(number) FROM migration)")
+    flags = {"data_dir": site.root / "market/data", "backups": site.root / "unmounted/backups"}
+    with pytest.raises(BackupError, match=r"mount its disk.*--upgrade-without-backup"):
+        await (await site.schedule(resolve(flags))).back_up_before_upgrade()
+    with pytest.raises(BackupError, match="--upgrade-without-backup"):
+        await back_up_before_migration(resolve(flags), site.dsn)
+    await (await site.schedule(resolve(flags | {"upgrade_without_backup": True}))).back_up_before_upgrade()
+
+
+async def test_a_rehearsal_stays_out_of_the_real_backups_until_it_goes_live(site: Site) -> None:
+    await site.gig("restore", site.backups, "--database-url", await site.create_database())
+    before = site.read_backups()
+    assert "data/rehearsal-backups" in (await site.gig("backup")).stdout
+    assert "go-live" in (await site.gig("backup", site.backups)).stderr
+    assert site.read_backups() == before
+
+    assert "is now live" in (await site.gig("go-live")).stdout
+    assert str(site.backups) in (await site.gig("backup")).stdout
 
 
 @pytest.mark.parametrize(

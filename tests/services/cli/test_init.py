@@ -92,7 +92,7 @@ def test_it_suggests_what_suits_the_city_and_asks_again_after_a_bad_reply(tmp_pa
     assert written.payments.rides_paid_in_car
     assert (written.market_name, written.office_phone) == ("Sakura Cabs", "+81 3 1234")
     assert (found.map_centre, found.roads) == ("35.65,139.73", None)
-    assert (found.backups, "Backups are turned off" in done.output) == (None, True)
+    assert (found.backups, "Backups share the data's disk" in done.output) == (None, True)
 
 
 @pytest.mark.parametrize(("options", "goods"), [((), pb.GOODS_EXPRESS), (("--goods", "meals"), pb.GOODS_MEAL)])

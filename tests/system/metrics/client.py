@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import subprocess
 import urllib.parse
@@ -19,11 +20,13 @@ LIMIT_S = 60.0
 
 
 class PrometheusClient:
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, password: str = "") -> None:
         self._base = f"http://127.0.0.1:{port}/api/v1"
+        self._headers = {"Authorization": f"Basic {base64.b64encode(f'gig:{password}'.encode()).decode()}"}
 
     def get(self, path: str, **query: str) -> dict[str, Any]:
-        with urllib.request.urlopen(f"{self._base}/{path}?{urllib.parse.urlencode(query)}", timeout=10) as answer:
+        request = urllib.request.Request(f"{self._base}/{path}?{urllib.parse.urlencode(query)}", headers=self._headers)
+        with urllib.request.urlopen(request, timeout=10) as answer:
             found: dict[str, Any] = json.load(answer)
         return found
 

@@ -25,6 +25,7 @@ from services.metrics import prometheus
 from services.runtime.metrics import NoPrometheus, PrometheusStatus, Registry, serve_status
 from services.runtime.settings import Settings
 from services.runtime.tasks import end_tasks
+from tests.support.processes import until
 from tests.support.tools import require_program
 from tests.system.metrics.client import PrometheusClient
 from tests.system.metrics.test_observe_command import wait_for_end
@@ -35,8 +36,13 @@ def find_prometheus(server: ServerProcess) -> psutil.Process:
     return child
 
 
+def connect(server: ServerProcess) -> PrometheusClient:
+    return PrometheusClient(server.prometheus_port, (server.data_dir / "prometheus/password").read_text("utf-8"))
+
+
 async def wait_until(server: ServerProcess, query: str) -> list[float]:
-    return await asyncio.to_thread(PrometheusClient(server.prometheus_port).wait_until, query)
+    await until(lambda: asyncio.to_thread((server.data_dir / "prometheus/web.yml").exists))
+    return await asyncio.to_thread(connect(server).wait_until, query)
 
 
 async def test_a_protected_servers_series_outlast_the_death_of_prometheus_and_of_the_server(tmp_path: Path) -> None:
@@ -49,6 +55,8 @@ async def test_a_protected_servers_series_outlast_the_death_of_prometheus_and_of
         (first_s,) = await wait_until(server, "timestamp(gig_policy_version)")
         first = find_prometheus(server)
         assert {connection.laddr.ip for connection in first.net_connections()} == {"127.0.0.1"}
+        with pytest.raises(OSError, match="401"):
+            PrometheusClient(server.prometheus_port).get("query", query="up")
 
         first.kill()
         await asyncio.to_thread(first.wait)
@@ -62,7 +70,7 @@ async def test_a_protected_servers_series_outlast_the_death_of_prometheus_and_of
 
         await server.start()
         await wait_until(server, f"timestamp(gig_policy_version) > {time.time()}")
-        history = PrometheusClient(server.prometheus_port).get("query", query="gig_policy_version[1h]")
+        history = connect(server).get("query", query="gig_policy_version[1h]")
         (series,) = history["data"]["result"]
         assert series["values"][0][0] <= first_s
         last = find_prometheus(server)

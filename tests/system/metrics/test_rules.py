@@ -283,6 +283,7 @@ FIRES: dict[str, tuple[int, list[str], list[str] | None]] = {
         ["gig_backup_failed 0+0x300", "gig_backup_timestamp_seconds 1+0x300"],
         ["gig_backup_failed 0+0x300", "gig_backup_timestamp_seconds 1+60x300"],
     ),
+    "RestoreNotLive": (10, [f"gig_rehearsal{{{M}}} 1+0x300"], [f"gig_rehearsal{{{M}}} 0+0x300"]),
     "DiskSpaceLow": (
         10,
         disk("backups", free=0.9e9, size=10e9),

@@ -10,12 +10,14 @@ from contextlib import aclosing
 from pathlib import Path
 
 import aiohttp
+import pytest
 from typer.testing import CliRunner, Result
 
 from gig.client import (
     AsyncCourierClient,
     AsyncOperatorClient,
     AsyncRiderClient,
+    CallError,
     Job,
     JobState,
     Offer,
@@ -112,7 +114,17 @@ async def test_one_command_brings_back_a_day_after_the_loss_of_the_markets_folde
                 await metric_of(folder.server, "gig_disk_size_bytes", folder="data_dir")
                 == shutil.disk_usage(folder.path).total
             )
+            revoked_key = await shop.call(pb.CreateKeyRequest(person_id="shop"))
+            unused_link = (await olu.invite("di", ["courier"])).link
+            await olu.call(pb.SetProfileRequest(person_id="fay", display_name="Fay"))
             await folder.gig("backup")
+
+            await shop.call(pb.SignOutRequest(person_id="shop", device_id=revoked_key.device.device_id))
+            assert "token" in await renew(folder, unused_link)
+            dismissed = wallet.token("operator", "gus")
+            await olu.call(pb.SignOutRequest(person_id="gus", all_devices=True))
+            async with AsyncRiderClient(target, "fay", wallet.token("client", "fay")) as fay:
+                await fay.call(pb.EraseMyDataRequest(person_id="fay"))
             lost_job = await shop.place(delivery("Birch Street 7", "Birch Street 9"))
             renewed_phone = (await renew(folder, phone))["token"]
         await folder.server.stop()
@@ -121,7 +133,7 @@ async def test_one_command_brings_back_a_day_after_the_loss_of_the_markets_folde
 
         shutil.rmtree(folder.path)
         folder.path.mkdir(0o755)
-        assert (await folder.gig("restore", str(backups))).endswith("run:\ngig serve\n")
+        assert (await folder.gig("restore", "--live", str(backups))).endswith("run:\ngig serve\n")
         assert (folder.path / "gig.toml").read_text("utf-8") == settings
         backups.rename(tmp_path / "not-mounted")
         await folder.server.start()
@@ -135,10 +147,17 @@ async def test_one_command_brings_back_a_day_after_the_loss_of_the_markets_folde
             assert len((await olu.call(pb.ListWebhooksRequest(client_id="shop"))).webhooks) == 1
             assert "new invitation" in str(await renew(folder, renewed_phone))
 
+            assert "token" not in await renew(folder, unused_link)
+            assert not (await olu.call(pb.GetProfileRequest(person_id="fay"))).profile.display_name
+            for person_id, token in (("shop", revoked_key.key), ("gus", dismissed)):
+                async with AsyncOperatorClient(target, person_id, token) as former:
+                    with pytest.raises(CallError, match="signed out"):
+                        await former.job(job)
+
             new_job = await shop.place(delivery("Birch Street 7", "Birch Street 9"))
             assert new_job.number == lost_job.number + 10_000
 
             sentences = {item.kind: item.sentence async for item in olu.attention()}
-            assert "repeat its erasures and sign-outs" in sentences[pb.ATTENTION_KIND_RESTORED]
+            assert "Enter its jobs and payments again" in sentences[pb.ATTENTION_KIND_RESTORED]
             assert "mount its disk" in sentences[pb.ATTENTION_KIND_BACKUP]
             assert await metric_of(folder.server, "gig_backup_failed") == 1

@@ -106,7 +106,7 @@ def test_every_kind_of_item_has_a_sentence() -> None:
 
 
 # Commands of the market itself.
-OF_NOBODY = (commands.CheckDue, commands.ObserveQueues, commands.CompleteErasure)
+OF_NOBODY = (commands.CheckDue, commands.ObserveQueues, commands.CompleteErasure, commands.RepeatSignOuts)
 
 
 @pytest.mark.parametrize("kind", [kind for kind in RULES if kind not in OF_NOBODY])

@@ -14,6 +14,7 @@ from dispatcher.explain.alerts import Alert
 from dispatcher.market import queries
 from gig.v1 import pb
 from services.worker.host import devices, pushes
+from services.worker.restored_market import GoingLive
 from services.worker.streams.alerts import choose_alerts
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.interventions import agreed, intervene, move_stop
@@ -170,6 +171,25 @@ async def test_a_busy_push_service_gets_the_message_again(bo: Bo, monkeypatch) -
     bo.service.statuses.append(503)
     await bo.subscribe(test=True)
     assert await bo.alerts() == ["test", "test"]
+
+
+async def test_a_push_service_that_asks_for_a_long_pause_is_not_asked_again(bo: Bo, monkeypatch) -> None:
+    monkeypatch.setattr(pushes, "PAUSES_S", (0, 0, 0))
+    bo.service.statuses.append(429)
+    bo.service.headers["Retry-After"] = "600"
+    await bo.subscribe(test=True)
+    assert await bo.alerts() == ["test"]
+
+
+async def test_a_rehearsal_sends_no_alerts_until_it_goes_live(bo: Bo) -> None:
+    host = bo.market.host
+    host.database.store.is_rehearsal = True
+    await bo.subscribe(test=True)
+    assert await bo.alerts() == []
+
+    await GoingLive(host.runtime, host.webhooks).work()
+    await bo.subscribe(test=True)
+    assert await bo.alerts() == ["test"]
 
 
 async def test_a_push_service_that_hangs_delays_nothing_and_holds_few_tasks(bo: Bo) -> None:

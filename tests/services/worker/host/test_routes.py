@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 
 import pytest
 
@@ -16,7 +17,7 @@ from gig.v1 import pb
 from services.worker.attention.items import find_rare_items
 from services.worker.host.routes import Routes
 from tests.support.broken import BrokenMarket, broken_market
-from tests.support.hosting import calls_of
+from tests.support.hosting import calls_of, market_host
 from tests.support.kit import HERE, call_by, north, place_at, spec, stop
 from tests.support.river import RiverCity
 from tests.support.valhalla import METRES, SECONDS, valhalla
@@ -143,15 +144,23 @@ async def test_a_line_has_the_routers_legs_and_straight_ones_where_it_has_no_rou
     assert (legs[0].positions[0].latitude, legs[0].positions[0].longitude) == HERE
 
 
-async def test_a_server_without_the_roads_of_its_market_warns(pool, caplog) -> None:
-    for table in RiverCity(), RiverCity(), None, None:
-        async with broken_market(pool, "lost-roads", table=table):
-            pass
-    assert sum("used a road network, but this server has none" in message for message in caplog.messages) == 1
+async def test_a_market_starts_without_its_roads_only_if_the_operator_says_so(pool) -> None:
+    async with broken_market(pool, "lost-roads", table=RiverCity()):
+        pass
+    for change in ("uses_roads", "NULL"):  # earlier versions did not record it
+        await pool.execute(f"UPDATE market SET uses_roads = {change} WHERE market_id = 'lost-roads'")
+        with pytest.raises(WrongState, match="--without-roads"):
+            await market_host(pool, "lost-roads").start()
+
+    for without_roads in (True, False):
+        host = market_host(pool, "lost-roads")
+        host.config = replace(host.config, without_roads=without_roads)
+        await host.start()
+        await host.stop()
 
 
-async def test_a_server_without_the_router_of_its_market_warns(pool, caplog) -> None:
-    async with valhalla() as (_, router), broken_market(pool, "lost-router", router=router) as market:
-        await place(market)
-    async with broken_market(pool, "lost-router"):
-        assert "used a road network, but this server has none" in caplog.text
+async def test_a_market_does_not_start_without_its_router(pool) -> None:
+    async with valhalla() as (_, router), broken_market(pool, "lost-router", router=router):
+        pass
+    with pytest.raises(WrongState, match="--roads"):
+        await market_host(pool, "lost-router").start()

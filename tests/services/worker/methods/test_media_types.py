@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from services.worker.privacy.media_types import detect_media_type
+from dispatcher.core.media_types import detect_media_type
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,68 @@
+"""Decide where a database is backed up, and keep it from being migrated without a backup."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from dispatcher.log.backup import BackupError
+from dispatcher.log.connecting import Connector
+from dispatcher.log.sql import load_migrations, query
+from dispatcher.log.store import check_schema_supported
+from services.backups.writing import fetch_logs, write_backup
+from services.local.postgres_programs import ProgramsMissing
+from services.runtime.settings import Settings, SettingsError
+
+
+@dataclass(frozen=True, slots=True)
+class Destination:
+    """Where a database's backups go, if anywhere, and the facts about the database that decide when to take one."""
+
+    folder: Path | None
+    has_markets: bool
+    is_rehearsal: bool
+    needs_migration: bool
+
+
+async def find_destination(settings: Settings, dsn: str) -> Destination:
+    """Return the configured folder, or the local one by default and for a restored copy that has not gone live."""
+    connection = await Connector(dsn).connect()
+    try:
+        await check_schema_supported(connection)
+        has_markets = bool(await fetch_logs(connection))
+        is_rehearsal = has_markets and await connection.fetchval(query("has_rehearsal"))
+        is_old = has_markets and await connection.fetchval(query("last_migration")) < load_migrations()[-1][0]
+    finally:
+        await connection.close()
+
+    folder: Path | None = settings.local_backups
+    if settings.backups and not is_rehearsal:
+        folder = settings.backups
+    elif not settings.backups and (settings.database_url or settings.without_backups):
+        folder = None
+    return Destination(folder, has_markets, is_rehearsal, is_old)
+
+
+async def try_backup(folder: Path, settings: Settings, dsn: str) -> str:
+    """Write a backup, and return the error message, or an empty string on success."""
+    try:
+        await write_backup(folder, settings, dsn)
+    except (BackupError, ProgramsMissing, SettingsError, OSError) as error:
+        return str(error) or type(error).__name__
+    return ""
+
+
+def check_may_migrate(settings: Settings, failure: str) -> None:
+    """Raise BackupError if the backup before a migration of the embedded database has failed."""
+    if failure and not settings.database_url and not settings.upgrade_without_backup:
+        raise BackupError(
+            f"the database was not upgraded, because the backup before it failed: {failure}. Correct this, or run "
+            "`gig serve --upgrade-without-backup` once"
+        )
+
+
+async def back_up_before_migration(settings: Settings, dsn: str) -> None:
+    """Back up a database that a command is about to migrate. Raises BackupError if it must not be migrated."""
+    destination = await find_destination(settings, dsn)
+    if destination.needs_migration and destination.folder:
+        check_may_migrate(settings, await try_backup(destination.folder, settings, dsn))

@@ -1,0 +1,64 @@
+"""Finish a restore in the server: repeat the revocations that the backup lacks, and notice when a copy goes live."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+
+from dispatcher.core import commands
+from dispatcher.core.commands import Command
+from dispatcher.log.revocations import decode_notes
+from dispatcher.log.sql import DATABASE_ERRORS, fetch_only_row, query
+from dispatcher.log.store import MIGRATION_LIMIT_S
+from services.runtime.logs import redact_error
+from services.runtime.tasks import PeriodicTask
+from services.worker.host.market_runtime import MarketRuntime
+from services.worker.host.sign_outs import wall_us
+from services.worker.privacy.erasures import Erasures
+from services.worker.webhooks.service import WebhookService
+
+log = logging.getLogger(__name__)
+
+
+async def repeat_revocations(runtime: MarketRuntime, erasures: Erasures) -> None:
+    """Repeat the sign-outs and erasures that `gig restore` has left pending, if any."""
+    pool = runtime.database.pool
+    lines, hashes = await fetch_only_row(pool, "pending_revocations", runtime.market_id)
+    if not lines and not hashes:
+        return
+
+    erased_ids = await _find_people(runtime, set(hashes)) if hashes else frozenset()
+    log.info("market %r: repeating the sign-outs and %d erasures since its backup", runtime.market_id, len(erased_ids))
+    request = commands.RepeatSignOuts(notes=tuple(decode_notes(lines)), erased_ids=erased_ids, wall_us=wall_us())
+    await runtime.submit(Command(request), lambda _market: runtime.pushes.delete_ended())
+    for person_id in erased_ids:
+        await erasures.repeat(person_id)
+    await pool.execute(query("clear_pending_revocations"), runtime.market_id)
+
+
+async def _find_people(runtime: MarketRuntime, hashes: set[str]) -> frozenset[str]:
+    pool = await runtime.wait_for_projections()
+    rows = await pool.fetch(query("known_people"), runtime.market_id, timeout=MIGRATION_LIMIT_S)
+    derive_id = runtime.market.derive_id
+    return await asyncio.to_thread(frozenset, (name for (name,) in rows if derive_id("erased", name) in hashes))
+
+
+class GoingLive(PeriodicTask):
+    """Resumes a restored copy's webhooks and push messages once `gig go-live` has been run."""
+
+    def __init__(self, runtime: MarketRuntime, webhooks: WebhookService) -> None:
+        self._store = runtime.database.store
+        self._webhooks = webhooks
+
+    def is_due(self) -> bool:
+        return self._store.is_rehearsal
+
+    async def work(self) -> None:
+        try:
+            self._store.is_rehearsal = await self._store.pool.fetchval(query("is_rehearsal"), self._store.market_id)
+        except DATABASE_ERRORS as error:
+            log.warning("cannot check whether the market has gone live, will retry: %s", redact_error(error))
+
+        if not self._store.is_rehearsal:
+            log.info("market %r is live: its webhooks and push messages resume", self._store.market_id)
+            self._webhooks.update_soon()
