@@ -10,7 +10,7 @@ from typing import NamedTuple
 # The leading bytes of a call key that identify a request. With the two bytes that select the bucket, the chance that
 # two of a million requests collide is below 1e-10.
 KEY_BYTES = 8
-BUCKETS = 4096
+BUCKETS = 16_384
 # The key, the low bits of the digest, the period, the sequence number, and the length of the subject's ID that follows.
 _HEAD = struct.Struct(f"<{KEY_BYTES}sIIQH")
 DIGEST_MASK = 2**32 - 1
