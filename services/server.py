@@ -283,6 +283,8 @@ def _find_start_warnings(
     """Yield every market's startup warnings. ``existing_ids`` lists the markets that existed before startup."""
     yield from _check_new_markets([*market_settings], existing_ids)
     for market_id, supervisor in markets.supervisors.items():
+        if supervisor.host.database.store.is_rehearsal:
+            yield f"market {market_id!r} is a rehearsal: it sends no webhooks or push messages until `gig go-live`"
         yield from find_ignored_settings(market_settings[market_id], supervisor.host.config, supervisor.host.market)
 
 

@@ -7,9 +7,10 @@ from urllib.parse import unquote
 
 import asyncpg
 
-# Options that only tune a connection. Heartbeats and statement timeouts already detect a dead one.
+# Options that only tune a connection. asyncpg always uses UTF-8, and statement timeouts detect a dead connection.
 IGNORED = frozenset(
     {
+        "client_encoding",
         "fallback_application_name",
         "keepalives",
         "keepalives_count",
@@ -57,9 +58,9 @@ def parse_url(url: str) -> DatabaseUrl:
     for option in filter(None, options.split("&")):
         name, _, value = map(unquote, option.partition("="))
         if name == "connect_timeout":
-            if not value.isdecimal():
+            if not value.removeprefix("-").isdecimal():
                 raise asyncpg.ClientConfigurationError("connect_timeout must be a whole number of seconds")
-            limit_s = int(value)
+            limit_s = max(int(value), 0)
         elif (name, value) == ("sslrootcert", "system"):
             trusts_system = True
         elif name in UNSUPPORTED:

@@ -328,17 +328,13 @@ async def replay_until(pool: asyncpg.Pool, market_id: str, until: int, report: C
     return verifier
 
 
-async def prepare_first_start(pool: asyncpg.Pool, backup: Path, manifest: Manifest, *, is_live: bool) -> bool:
-    """Have the server repeat the sign-outs and erasures noted next to a backup. Return whether the notes exist.
-
-    Unless ``is_live`` is set, also keep the server from the real market's backups, webhooks and phones.
-    """
-    await pool.execute(query("set_rehearsal"), not is_live)
-    for market_id in manifest.logs:
-        sign_outs, erasures = NoteFiles(backup.parent, market_id).read()
-        erasures -= Counter(await pool.fetchval(query("erased_people"), market_id))
-        await pool.execute(query("add_pending_revocations"), market_id, sorted(sign_outs), [*erasures.elements()])
-    return all(NoteFiles(backup.parent, market_id).sign_outs.exists() for market_id in manifest.logs)
+async def keep_revocations(pool: asyncpg.Pool, folder: Path, market_id: str) -> bool:
+    """Have the server repeat the sign-outs and erasures noted in a backup folder. Return whether the notes exist."""
+    files = NoteFiles(folder, market_id)
+    sign_outs, erasures = files.read()
+    erasures -= Counter(await pool.fetchval(query("erased_people"), market_id))
+    await pool.execute(query("add_pending_revocations"), market_id, sorted(sign_outs), [*erasures.elements()])
+    return files.sign_outs.exists()
 
 
 async def end_restore(pool: asyncpg.Pool, manifest: Manifest) -> None:

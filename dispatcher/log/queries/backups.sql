@@ -26,8 +26,14 @@ SELECT EXISTS (SELECT FROM market WHERE (to_jsonb(market) ->> 'is_rehearsal')::b
 -- name: is_rehearsal
 SELECT is_rehearsal FROM market WHERE market_id = $1
 
--- name: set_rehearsal
-UPDATE market SET is_rehearsal = $1 WHERE is_rehearsal <> $1 RETURNING market_id
+-- name: note_restore
+UPDATE market SET restored_from = $1, is_rehearsal = $2
+
+-- name: rehearsals
+SELECT market_id, restored_from FROM market WHERE is_rehearsal
+
+-- name: end_rehearsals
+UPDATE market SET is_rehearsal = false
 
 -- name: sequence_before
 SELECT coalesce(min(sequence) - 1, 0) FROM event WHERE market_id = $1 AND time >= $2
@@ -44,6 +50,9 @@ WHERE market_id = $1
 
 -- name: pending_revocations
 SELECT pending_sign_outs, pending_erasures FROM market WHERE market_id = $1
+
+-- name: add_repeated_erasures
+UPDATE market SET repeated_erasures = repeated_erasures || $2::text[] WHERE market_id = $1
 
 -- name: clear_pending_revocations
 UPDATE market SET pending_sign_outs = '{}', pending_erasures = '{}' WHERE market_id = $1

@@ -93,7 +93,12 @@ UPDATE erasure SET events = $3 WHERE market_id = $1 AND person_id = $2
 
 -- name: remember_erased
 -- A person appears once for each erasure, so that a restore can tell whether the backup has their latest.
-UPDATE market SET erased_people = ARRAY (SELECT unnest(array_append(erased_people, $2)) ORDER BY 1)
+UPDATE market SET
+    erased_people = CASE
+        WHEN $2 = ANY (repeated_erasures) THEN erased_people
+        ELSE ARRAY (SELECT unnest(array_append(erased_people, $2)) ORDER BY 1)
+    END,
+    repeated_erasures = array_remove(repeated_erasures, $2)
 WHERE market_id = $1
 
 -- name: rename_access

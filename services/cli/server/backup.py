@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
+import signal
 import sys
 import tempfile
 from collections.abc import Collection, Mapping
@@ -171,7 +172,7 @@ async def restore(
         _check_until(until, manifest.logs[market_id].last_sequence)
 
     if live is None and sys.stdin.isatty():
-        live = typer.confirm("Will this replace the real market? Answer no for a rehearsal", default=None, err=True)
+        live = _ask_whether_live()
 
     verifier = LogVerifier()
     with exit_on_termination(), ExitStack() as undo:
@@ -187,7 +188,8 @@ async def restore(
                     await restoring.restore_database(path, manifest, dsn, settings.postgres_bin, damaged, report_share)
 
                 async with await open_pool(dsn, 2) as pool:
-                    has_notes = await restoring.prepare_first_start(pool, path, manifest, is_live=bool(live))
+                    await pool.execute(query("note_restore"), str(path.parent.resolve()), not live)
+                    has_notes = [await restoring.keep_revocations(pool, path.parent, name) for name in manifest.logs]
                     if until is not None:
                         with show_progress("restoring", until) as report:
                             verifier = await restoring.replay_until(pool, market_id, until, report)
@@ -195,7 +197,7 @@ async def restore(
                     last = await _fetch_last_event(pool, market_id)
             undo.pop_all()
 
-    if not has_notes:
+    if not all(has_notes):
         warn(WITHOUT_NOTES)
     if not live:
         warn("this is a rehearsal, without webhooks, push messages or the usual backups: to end it, run `gig go-live`")
@@ -203,15 +205,28 @@ async def restore(
     _report(last, market_id, _build_serve_command(settings, manifest.logs, paths), verifier, damaged, as_json=as_json)
 
 
+def _ask_whether_live() -> bool:
+    handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # asyncio's would wait for the answer
+    try:
+        return typer.confirm("Will this replace the real market? Answer no for a rehearsal", default=None, err=True)
+    finally:
+        signal.signal(signal.SIGINT, handler)
+
+
 @options.with_settings("database_url", "data_dir")
 async def go_live(settings: Settings) -> None:
     """Make a restored copy the real market: resume its webhooks, push messages and usual backups.
 
-    Stop the original server first. The copy's server can keep running, and follows within a few seconds.
+    Stop the original server first. The copy's server can keep running, and follows within a few seconds. Webhooks
+    receive everything since the restore, so if you have entered test data, restore again with --live instead.
     """
     async with open_database(await find_stored_database(settings), settings, size=1) as pool:
-        rows = await pool.fetch(query("set_rehearsal"), False)
-    typer.echo("This copy is now live." if rows else "This database is already live.")
+        rows = await pool.fetch(query("rehearsals"))
+        for market_id, folder in rows:
+            if not await restoring.keep_revocations(pool, Path(folder), market_id):
+                warn(f"{folder} has no notes: redo any sign-outs and erasures that the original server has made")
+        await pool.execute(query("end_rehearsals"))
+    typer.echo("This copy is now live, with all that was done on it." if rows else "This database is already live.")
 
 
 async def _restore_log_files(folder: Path, settings: Settings, until: int | None, *, as_json: bool) -> None:

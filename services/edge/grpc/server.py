@@ -18,7 +18,7 @@ from services.edge.auth.tokens import MAX_TOKEN_LENGTH
 from services.edge.grpc import standard_services
 from services.edge.grpc.handlers import ServiceHandler
 from services.edge.grpc.standard_services import AnonymousCalls, BoundedHealth
-from services.edge.http.requests import FORWARDING_HEADERS
+from services.edge.http.requests import FORWARDING_HEADER
 from services.edge.serve import CallMetrics
 from services.runtime.metrics import PortTaken
 
@@ -141,9 +141,7 @@ class TokenRequired(grpc.aio.ServerInterceptor):
         handler_call_details: grpc.HandlerCallDetails,
     ) -> grpc.RpcMethodHandler[Any, Any] | None:
         handler = await continuation(handler_call_details)
-        is_proxied = any(name in FORWARDING_HEADERS for name, _ in handler_call_details.invocation_metadata or ())
-        prefixes = self._prefixes + (self._remote_prefixes if is_proxied else ())
-        if handler is None or not handler_call_details.method.startswith(prefixes):
+        if handler is None or not self._requires_token(handler_call_details):
             return handler
 
         try:
@@ -151,6 +149,12 @@ class TokenRequired(grpc.aio.ServerInterceptor):
         except DispatchError as error:
             return _build_refusal_handler(handler, errors.to_status(error))
         return handler
+
+    def _requires_token(self, call: grpc.HandlerCallDetails) -> bool:
+        is_proxied = call.method.startswith(self._remote_prefixes) and any(
+            FORWARDING_HEADER.fullmatch(name) for name, _ in call.invocation_metadata or ()
+        )
+        return is_proxied or call.method.startswith(self._prefixes)
 
 
 def _list_prefixes(names: frozenset[str]) -> tuple[str, ...]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import math
+import re
 import zlib
 from collections.abc import Awaitable, Callable
 from typing import Any
@@ -114,9 +115,7 @@ def _too_large_error(max_bytes: int) -> HttpRefusal:
 # The public_url setting, which may be empty.
 PUBLIC_URL = web.AppKey("public_url", str)
 # The headers that proxies add.
-FORWARDING_HEADERS = frozenset(
-    {"forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip"}
-)
+FORWARDING_HEADER = re.compile("forwarded|via|x-forwarded-.*|x-real-ip|cf-connecting-ip|true-client-ip", re.IGNORECASE)
 
 
 def get_own_origin(request: web.Request) -> str:
@@ -139,7 +138,7 @@ def is_local_request(request: web.Request) -> bool:
     return (
         is_local(f"{request.remote}:0")
         and is_local_host(request.headers.get(hdrs.HOST, ""))
-        and not any(name in request.headers for name in FORWARDING_HEADERS)
+        and not any(map(FORWARDING_HEADER.fullmatch, request.headers))
     )
 
 

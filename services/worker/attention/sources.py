@@ -360,7 +360,7 @@ def find_low_disks(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
 
 
 def find_recent_restore(runtime: MarketRuntime) -> Iterator[pb.AttentionItem]:
-    """Yield an item if the market was restored within the last three days, and another until it goes live."""
+    """Yield an item while the market is a rehearsal, or if it was restored within the last three days."""
     if runtime.database.store.is_rehearsal:
         yield pb.AttentionItem(
             id=runtime.market.derive_id("rehearsal", runtime.market_id),
@@ -371,6 +371,7 @@ def find_recent_restore(runtime: MarketRuntime) -> Iterator[pb.AttentionItem]:
                 "is the real market, run gig go-live."
             ),
         )
+        return
 
     gap = queries.restore_gap(runtime.market)
     if gap is None or runtime.clock.now() > gap[1] + RESTORE_NOTICE_US:

@@ -26,6 +26,8 @@ from dispatcher.core.errors import RestoreUnfinished
 from dispatcher.log import proof_files
 from dispatcher.log.backup import BackupError
 from dispatcher.log.files import write_log
+from dispatcher.log.revocations import NoteFiles
+from dispatcher.log.sql import query
 from dispatcher.log.store import LogStore, open_pool
 from gig.v1 import pb
 from services.backups import restoring, schedule, writing
@@ -519,7 +521,10 @@ async def test_a_rehearsal_stays_out_of_the_real_backups_until_it_goes_live(site
     assert "go-live" in (await site.gig("backup", site.backups)).stderr
     assert site.read_backups() == before
 
+    NoteFiles(site.backups, "main").add({"00"}, ["hash"])
     assert "is now live" in (await site.gig("go-live")).stdout
+    async with await open_pool(resolve({}, Path("gig.toml")).database_url, 1) as pool:
+        assert [*await pool.fetchrow(query("pending_revocations"), "main")] == [["00"], ["hash"]]
     assert str(site.backups) in (await site.gig("backup")).stdout
 
 

@@ -22,7 +22,7 @@ def test_a_request_is_local_only_from_loopback_and_without_a_proxy(host: str) ->
     assert is_local({"Host": host})
     assert is_local({"Host": host}, "::1")
     assert not is_local({"Host": host}, "192.0.2.1")
-    for header in ("Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-IP", "Via"):
+    for header in ("Forwarded", "X-Forwarded-For", "X-Forwarded-Server", "X-Real-IP", "Via"):
         assert not is_local({"Host": host, header: "127.0.0.1"})
 
 

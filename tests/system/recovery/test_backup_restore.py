@@ -117,13 +117,16 @@ async def test_one_command_brings_back_a_day_after_the_loss_of_the_markets_folde
             revoked_key = await shop.call(pb.CreateKeyRequest(person_id="shop"))
             unused_link = (await olu.invite("di", ["courier"])).link
             await olu.call(pb.SetProfileRequest(person_id="fay", display_name="Fay"))
+            fay = AsyncRiderClient(target, "fay", wallet.token("client", "fay"))
+            waiting_job = await fay.place(delivery("Birch Street 7", "Birch Street 9"))
             await folder.gig("backup")
 
             await shop.call(pb.SignOutRequest(person_id="shop", device_id=revoked_key.device.device_id))
             assert "token" in await renew(folder, unused_link)
             dismissed = wallet.token("operator", "gus")
             await olu.call(pb.SignOutRequest(person_id="gus", all_devices=True))
-            async with AsyncRiderClient(target, "fay", wallet.token("client", "fay")) as fay:
+            async with fay:
+                await fay.cancel(waiting_job)
                 await fay.call(pb.EraseMyDataRequest(person_id="fay"))
             lost_job = await shop.place(delivery("Birch Street 7", "Birch Street 9"))
             renewed_phone = (await renew(folder, phone))["token"]
@@ -149,6 +152,7 @@ async def test_one_command_brings_back_a_day_after_the_loss_of_the_markets_folde
 
             assert "token" not in await renew(folder, unused_link)
             assert not (await olu.call(pb.GetProfileRequest(person_id="fay"))).profile.display_name
+            assert (await olu.job(waiting_job)).client_id.startswith("erased-")
             for person_id, token in (("shop", revoked_key.key), ("gus", dismissed)):
                 async with AsyncOperatorClient(target, person_id, token) as former:
                     with pytest.raises(CallError, match="signed out"):

@@ -14,6 +14,7 @@ from dispatcher.explain.alerts import Alert
 from dispatcher.market import queries
 from gig.v1 import pb
 from services.worker.host import devices, pushes
+from services.worker.privacy.erasures import Erasures
 from services.worker.restored_market import GoingLive
 from services.worker.streams.alerts import choose_alerts
 from tests.support.hand_market import HandMarket, hand_market
@@ -187,7 +188,7 @@ async def test_a_rehearsal_sends_no_alerts_until_it_goes_live(bo: Bo) -> None:
     await bo.subscribe(test=True)
     assert await bo.alerts() == []
 
-    await GoingLive(host.runtime, host.webhooks).work()
+    await GoingLive(host.runtime, Erasures(host.erasure_parts, ""), host.webhooks).work()
     await bo.subscribe(test=True)
     assert await bo.alerts() == ["test"]
 
