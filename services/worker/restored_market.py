@@ -15,6 +15,7 @@ from dispatcher.log.revocations import decode_notes
 from dispatcher.log.sql import DATABASE_ERRORS, fetch_only_row, query
 from dispatcher.log.store import MIGRATION_LIMIT_S
 from dispatcher.market import queries
+from dispatcher.market.job_model import lifecycle
 from gig.v1 import pb
 from services.runtime.logs import redact_error
 from services.runtime.tasks import PeriodicTask
@@ -55,7 +56,7 @@ async def _end_work(runtime: MarketRuntime, person_id: str) -> None:
     requests += [
         pb.CancelJobRequest(client_id=person_id, job_id=job.job_id)
         for job in queries.jobs(runtime.market).values()
-        if job.client_id == person_id and not job.courier_id
+        if job.client_id == person_id and job.state in lifecycle.UNASSIGNED
     ]
     for request in requests:
         with suppress(WrongState, NotFound):  # it has already ended

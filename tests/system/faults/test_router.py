@@ -177,7 +177,7 @@ async def test_no_job_is_lost_while_osrm_is_killed_or_frozen_and_the_log_needs_n
         await until(lambda: asyncio.to_thread(lambda: not any(map(_is_alive, frozen))))
 
         shutil.move(network.parent, restored / "elsewhere")
-        without_roads = server_on(restored / "copy")
+        without_roads = server_on(restored / "copy", without_roads=True)
         copy = await done("restore", str(restored / "backup"), "--data-dir", str(restored / "copy"))
         assert copy["faults"] == 0
         async with without_roads:

@@ -18,6 +18,7 @@ from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
 from gig.v1 import pb
 from load_tests.load_generator.processes.server import ServerProcess, running_server
 from services.metrics.boards import BOARDS
+from services.metrics.boards.parts import PanelKind
 from services.metrics.boards.server import CLUSTER
 from tests.support.browser import check_accessible
 from tests.support.signing import signed_channel
@@ -112,7 +113,8 @@ async def test_the_boards_follow_the_operators_own_market_on_its_clock(server: S
             await page.get_by_role("button", name=board.title).click()
             drawn = page.locator(".board[aria-busy=false]")
             panels = [panel for row in board.rows for panel in row.panels]
-            await expect(drawn.locator(".card:visible")).to_have_count(sum(not panel.needs_ten for panel in panels))
+            shown = [panel for panel in panels if not panel.needs_ten and panel.kind is not PanelKind.PRICE_CHANGE]
+            await expect(drawn.locator(".card:visible")).to_have_count(len(shown))
             withheld = sum(any(panel.needs_ten for panel in row.panels) for row in board.rows)
             await expect(drawn.locator(".withheld:visible")).to_have_count(withheld)
             for legend in await drawn.locator(".latest").evaluate_all(READ_COLOURS):

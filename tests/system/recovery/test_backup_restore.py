@@ -53,12 +53,12 @@ async def done(*command: str) -> dict[str, object]:
     return dict(json.loads(outcome.stdout))
 
 
-def server_on(folder: Path) -> ServerTask:
+def server_on(folder: Path, **settings: object) -> ServerTask:
     folder.mkdir(exist_ok=True)
     os.chmod(folder, 0o755)
     plant(copy_empty_database(folder))
     (folder / "patient.toml").write_text(patient_policy(), "utf-8")
-    return ServerTask(folder, clock_speed=SPEED, policy=str(folder / "patient.toml"))
+    return ServerTask(folder, clock_speed=SPEED, policy=str(folder / "patient.toml"), **settings)
 
 
 async def deliver(shop: AsyncRiderClient, bo: AsyncCourierClient, photo: bytes) -> Job:
