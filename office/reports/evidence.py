@@ -41,6 +41,11 @@ from office.reports.request import Request
 DAY = timedelta(days=1)
 # A courier's pay under two policies is compared only if they were online for at least this long under each.
 MIN_COMPARED_US = HOUR_US // 2
+# The fields of Totals in the digest. Issued reports depend on them, so they must not change.
+HASHED_TOTALS = (
+    *("online_us", "engaged_us", "earned", "metres", "job_pay"),
+    *("outside_us", "outside_engaged_us", "outside_job_pay"),
+)
 Weeks = dict[int, Counter[str]]
 
 # --- The evidence
@@ -165,7 +170,13 @@ class Evidence:
 
         times = self.start_us, self.end_us, self.open_us
         content = [self.market_id, times, people, self.people_behind, stretches, announced]
-        return hashlib.sha256(json.dumps(content, sort_keys=True, default=str).encode()).hexdigest()
+        return hashlib.sha256(json.dumps(content, sort_keys=True, default=_to_hashed_text).encode()).hexdigest()
+
+
+def _to_hashed_text(value: object) -> str:
+    if not isinstance(value, Totals):
+        return str(value)
+    return f"Totals({', '.join(f'{name}={getattr(value, name)!r}' for name in HASHED_TOTALS)})"
 
 
 def _drop_zeros(sums: Mapping[str, int]) -> dict[str, int]:
