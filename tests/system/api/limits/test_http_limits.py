@@ -66,7 +66,7 @@ async def connected(
 
 def request(path: str, method: str = "GET", token: str = "", headers: str = "", body: bytes = b"") -> bytes:
     bearer = f"Authorization: Bearer {token}\r\n" if token else ""
-    return f"{method} {path} HTTP/1.1\r\nHost: x\r\n{bearer}{headers}\r\n".encode() + body
+    return f"{method} {path} HTTP/1.1\r\nHost: localhost\r\n{bearer}{headers}\r\n".encode() + body
 
 
 def watch_request(method: str, token: str = "", **fields: Any) -> bytes:
