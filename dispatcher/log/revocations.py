@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Literal, TextIO
+from typing import TextIO
 
 from google.protobuf.message import DecodeError
 
@@ -64,14 +64,15 @@ class NoteFiles:
     def add(self, sign_outs: set[str], erased_people: Iterable[str]) -> None:
         """Durably add the notes that are missing. ``erased_people`` has all the erasures that the market knows of."""
         self.sign_outs.parent.mkdir(0o700, exist_ok=True)
-        with _open_privately(self.sign_outs, "a") as file:
+        with _open_to_append(self.sign_outs) as file:
             fcntl.flock(file, fcntl.LOCK_EX)
             noted_sign_outs, noted_erasures = self.read()
             _write_lines(file, sign_outs - noted_sign_outs)
 
             if (erasures := noted_erasures | Counter(erased_people)) != noted_erasures:
                 draft = self.erasures.with_suffix(".unfinished")
-                with _open_privately(draft, "w") as draft_file:
+                draft.unlink(missing_ok=True)
+                with _open_to_append(draft) as draft_file:
                     _write_lines(draft_file, erasures.elements())
                 draft.replace(self.erasures)
 
@@ -82,9 +83,9 @@ class NoteFiles:
             os.close(folder)
 
 
-def _open_privately(file: Path, mode: Literal["a", "w"]) -> TextIO:
+def _open_to_append(file: Path) -> TextIO:
     file.touch(0o600)
-    return file.open(mode, encoding="utf-8")
+    return file.open("a", encoding="utf-8")
 
 
 def _read_lines(file: Path) -> list[str]:
