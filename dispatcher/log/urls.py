@@ -20,7 +20,7 @@ IGNORED = frozenset(
         "tcp_user_timeout",
     }
 )
-# Options that asyncpg lacks, with the values at which they demand nothing of it.
+# Options that asyncpg does not support, each with the values that are safe to ignore.
 UNSUPPORTED = {
     "channel_binding": ("disable", "prefer"),
     "gssdelegation": ("0",),

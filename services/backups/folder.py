@@ -122,17 +122,18 @@ class Manifest(BaseModel):
 
 def select_kept(times: Collection[datetime], now: datetime) -> set[datetime]:
     """Select the backups to keep: the newest, all from the past 24 hours, and each day's last for 30 days."""
-    last_of_day = {time.date(): time for time in sorted(times)}
-    daily = {time for time in last_of_day.values() if now - time < KEEP_DAILY}
     recent = {time for time in times if now - time < KEEP_ALL}
-    return {max(times), *daily, *recent}
+    return {max(times), *_select_daily(times, now, KEEP_DAILY), *recent}
 
 
 def select_kept_locally(times: Collection[datetime], now: datetime) -> set[datetime]:
     """Select the backups to keep in the data directory."""
+    return {*sorted(times)[-KEEP_LOCAL_NEWEST:], *_select_daily(times, now, KEEP_LOCAL_DAILY)}
+
+
+def _select_daily(times: Collection[datetime], now: datetime, max_age: timedelta) -> set[datetime]:
     last_of_day = {time.date(): time for time in sorted(times)}
-    daily = {time for time in last_of_day.values() if now - time < KEEP_LOCAL_DAILY}
-    return {*sorted(times)[-KEEP_LOCAL_NEWEST:], *daily}
+    return {time for time in last_of_day.values() if now - time < max_age}
 
 
 def date_backups(folder: Path, now: datetime) -> dict[Path, datetime]:

@@ -217,6 +217,8 @@ def _make_room(folder: Path, database_bytes: int, maps: Iterable[Path], *, may_d
     shared_sizes = {file.stat().st_size for file in (folder / SHARED).glob("*")}
     needed = database_bytes + sum(size for file in maps if (size := file.stat().st_size) not in shared_sizes)
     needed += int(min(RESERVE_BYTES, MIN_FREE_SHARE * shutil.disk_usage(folder).total))
+    if shutil.disk_usage(folder).free >= needed:  # finding the last good backup reads all of it
+        return
 
     last_good = _find_last_good(folder)
     spare = [backup for backup in list_backups(folder) if may_delete and backup != last_good]

@@ -1,4 +1,4 @@
-"""Finish a restore in the server: repeat the revocations that the backup lacks, and notice when a copy goes live."""
+"""Finish a restore in the server: repeat the revocations missing from the backup, and notice when a copy goes live."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ async def repeat_revocations(runtime: MarketRuntime, erasures: Erasures) -> None
         return
 
     erased_ids = await _find_people(runtime, set(hashes)) if hashes else frozenset()
-    log.info("market %r: repeating any sign-outs and erasures that its backup lacks", runtime.market_id)
+    log.info("market %r: repeating any sign-outs and erasures missing from its backup", runtime.market_id)
     request = commands.RepeatSignOuts(notes=tuple(decode_notes(lines)), erased_ids=erased_ids, wall_us=wall_us())
     await runtime.submit(Command(request), lambda _market: runtime.pushes.delete_ended())
     found_hashes = [runtime.market.derive_id("erased", person_id) for person_id in erased_ids]

@@ -84,9 +84,8 @@ async def apply_retention(
         stage = Stage(EXPIRED, remove_coordinates, now_us - duration_us(policy.expire_after), limit, numbers)
         counts[EXPIRED] = await _run_stage(pool, market_id, stage)
 
-    for age_field in ("coarsen_after", "expire_after"):
-        if policy.HasField(age_field):
-            await proof_files.delete_before(pool, market_id, now_us - duration_us(getattr(policy, age_field)), now_us)
+    if age_us := duration_us(policy.coarsen_after) or duration_us(policy.expire_after):
+        await proof_files.delete_before(pool, market_id, now_us - age_us, now_us)
     return counts
 
 

@@ -25,7 +25,8 @@ RUSH_AT = 0.8
 RUSH_DEMAND = 1.6
 RUSH_CAP_PERCENT = 250
 # Two consecutive Fibonacci numbers: stepping through a sorted batch by this stride samples it evenly at every scale.
-BATCH, STRIDE = 987, 610
+BATCH = 987
+STRIDE = 610
 
 
 def cut_pay(policy: pb.Policy) -> None:

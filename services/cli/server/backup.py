@@ -88,8 +88,8 @@ async def backup(
     with run_database(await find_stored_database(settings), settings) as dsn, progress_bar("backing up"):
         destination = await find_destination(settings, dsn)
         folder = folder or destination.folder or settings.local_backups
-        newest = read_newest_manifest(folder)
-        if destination.is_rehearsal and newest and not newest.is_rehearsal and folder != settings.local_backups:
+        newest = read_newest_manifest(folder) if destination.is_rehearsal else None
+        if newest and not newest.is_rehearsal and folder != settings.local_backups:
             raise BackupError(f"{folder} has the real market's backups, and this is a restored copy: run gig go-live")
         path, manifest = await write_backup(folder, settings, dsn)
 

@@ -55,7 +55,8 @@ class RevocationNotes:
             if self._backups is None or self._backups.folder is None:
                 return
 
-            lines, self._unsaved = self._unsaved, set()
+            lines = self._unsaved
+            self._unsaved = set()
             files = NoteFiles(self._backups.folder, self._store.market_id)
             try:
                 erased_people = await self._store.pool.fetchval(query("erased_people"), self._store.market_id)

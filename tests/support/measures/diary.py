@@ -124,7 +124,7 @@ class Diary:
         self.ratings: list[pb.Rating] = []
         self.policies: list[tuple[int, pb.Policy]] = []
         self.couriers: dict[str, Courier] = defaultdict(Courier)
-        # What the open shifts and pay periods lack of their floors at the end of the day.
+        # The shortfall of the open shifts and pay periods against their floors at the end of the day.
         self.open_top_ups: list[Posting] = []
         self._adjusted_us: dict[str, int] = {}
 

@@ -28,7 +28,9 @@ class OpenJob(NamedTuple):
 
 def list_open_jobs(log: Sequence[pb.Event], at_us: int) -> list[OpenJob]:
     """Spread each open job's offered pay and its fare over the time from its acceptance to its expected drop-off."""
-    fares, offers, accepted = {}, {}, {}
+    fares = {}
+    offers = {}
+    accepted = {}
     for event in log:
         now_us = event.time.ToMicroseconds()
         kind = event.WhichOneof("body")
