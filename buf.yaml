@@ -8,10 +8,11 @@ breaking:
   use:
     - FILE
     - FIELD_WIRE_JSON_COMPATIBLE_CARDINALITY
-  # In staff requests, a field may become `optional`, so that an omitted value can be told from an empty one. This does
+  # In an update, a field may become `optional`, so that an omitted value can be told from an empty one. This does
   # not change the wire format, which the rule above still checks.
   ignore_only:
     FIELD_SAME_CARDINALITY:
       - gig/v1/months.proto
       - gig/v1/operations_service.proto
       - gig/v1/oversight_service.proto
+      - gig/v1/types.proto

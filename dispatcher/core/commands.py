@@ -137,7 +137,7 @@ class Command:
         past: The job loaded from the projections after the market raised NotInMemory.
         conflicts: The IDs of the reviews in which the caller has a conflict of interest. These come from the SQL
             projections, because old jobs are evicted from memory.
-        is_import: Whether the request comes from a row in an imported file.
+        imported_cells: The row that the request comes from, if it is part of an import.
     """
 
     request: Message | _OwnRequest
@@ -149,7 +149,7 @@ class Command:
     live: Live = _NothingLive()  # noqa: RUF009 - stateless, so safe to share
     past: PastJob | None = None
     conflicts: frozenset[str] = frozenset()
-    is_import: bool = False
+    imported_cells: tuple[pb.ImportedCell, ...] = ()
 
     @property
     def kind(self) -> Kind:

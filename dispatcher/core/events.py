@@ -249,7 +249,9 @@ EVENT_KINDS: dict[str, EventKind] = require_exhaustive(
         ),
         "matching_retried": EventKind(_JOB, "job_id", UNNAMED, Use.NONE, jobs="job_id"),
         "ready_reported": EventKind(_JOB, "job_id", "reporter_id", _PROGRESS, jobs="job_id"),
-        "stop_changed": EventKind(_JOB, "job.job_id", UNNAMED, Use.MEASURES | _PROGRESS, jobs="job.job_id"),
+        "stop_changed": EventKind(
+            _JOB, "job.job_id", UNNAMED, Use.MEASURES | Use.STREAM | _PROGRESS, jobs="job.job_id"
+        ),
         "job_refunded": EventKind(_JOB, "job.job_id", UNNAMED, Use.NONE, jobs="job.job_id"),
         "job_corrected": EventKind(_JOB, "job.job_id", UNNAMED, Use.NONE, jobs="job.job_id"),
         "lost_job_completed": EventKind(_JOB, "job.job_id", UNNAMED, Use.NONE, jobs="job.job_id"),

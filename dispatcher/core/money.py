@@ -1,8 +1,10 @@
-"""ISO 4217 currencies and money formatting. Amounts are integers in minor units, such as cents."""
+"""ISO 4217 currencies, and parsing and formatting money. Amounts are integers in minor units, such as cents."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
+from decimal import Decimal
 from functools import lru_cache
 
 # --- Currencies
@@ -96,3 +98,30 @@ def format_rate(thousandths: int, currency_code: str) -> str:
     point = "" if get_currency_digits(currency_code) else "."
     extra_digits = f"{rest:03d}".rstrip("0")
     return f"{format_money(units, currency_code)}{point}{extra_digits}"
+
+
+def format_decimal(number: int, digits: int) -> str:
+    """Format an integer scaled by 10**digits as a plain number: with 2 digits, 650 gives "6.50"."""
+    return f"{Decimal(number).scaleb(-digits):f}"
+
+
+# --- Parsing
+
+
+def parse_decimal(text: str, digits: int, minimum: int, maximum: int) -> int:
+    """Parse a typed number into an integer scaled by 10**digits: with 2 digits, "6.50" and "6,50" give 650.
+
+    Raises:
+        ValueError: The number is out of range, or has too many decimals. So "1,200" is never read as 1.20.
+    """
+    decimals = f"([.,][0-9]{{1,{digits}}})?" if digits else ""
+    if re.fullmatch(f"[0-9]{{1,12}}{decimals}", text):
+        number = int(Decimal(text.replace(",", ".")).scaleb(digits))
+        if minimum <= number <= maximum:
+            return number
+
+    max_decimals = f"at most {digits}" if digits else "no"
+    raise ValueError(
+        f"must be a number from {format_decimal(minimum, digits)} to {format_decimal(maximum, digits)}, "
+        f"with {max_decimals} decimals and no thousands separator"
+    )

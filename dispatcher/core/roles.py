@@ -15,3 +15,7 @@ class Role(StrEnum):
     OPERATOR = "operator"
     RESEARCHER = "researcher"
     REPRESENTATIVE = "representative"
+
+
+# The roles that call from an app. All others are staff.
+APP_ROLES = frozenset({Role.CLIENT, Role.COURIER, Role.VENDOR})

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from dispatcher.core.events import BODIES
@@ -33,6 +33,8 @@ def describe_effects(events: Iterable[pb.Event], narrator: Narrator) -> list[str
         body = getattr(event, kind)
         sentences.append(capitalise(describe(body, narrator)))
         sentences.append(_describe_payments(body, narrator))
+        if kind == "job_cancelled":
+            sentences += _describe_unpaid_sides(body, narrator)
 
     return [sentence for sentence in sentences if sentence]
 
@@ -55,6 +57,15 @@ def _describe_payments(body: Any, narrator: Narrator) -> str:
         if amount
     ]
     return "; ".join(texts) + "." if texts else ""
+
+
+def _describe_unpaid_sides(body: pb.JobCancelled, narrator: Narrator) -> Iterator[str]:
+    """Say which side of a cancellation pays or receives nothing, so that the operator sees both."""
+    accounts = {leg.account for leg in body.postings.legs}
+    if pb.ACCOUNT_CLIENT not in accounts:
+        yield narrator.gettext("The client pays no cancellation fee.")
+    if body.courier_id and pb.ACCOUNT_COURIER not in accounts:
+        yield narrator.gettext("{courier} gets no compensation.", courier=body.courier_id)
 
 
 def _describe_intervention(body: pb.OperatorActed, narrator: Narrator) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from dispatcher.core.times import timestamp
 from dispatcher.explain.narrator import Narrator
 from dispatcher.languages.reasons import format_reason
 from dispatcher.market.rounds.plan_checks import PlanViolation
@@ -17,3 +18,15 @@ def describe_misfits(violations: Iterable[PlanViolation], narrator: Narrator) ->
         sentence = narrator.gettext("Job {job} doesn't fit the schedule: {why}.", job=violation.job_id, why=why)
         sentences.setdefault(violation.job_id, sentence)
     return list(sentences.values())
+
+
+def describe_clashes(clashes: Iterable[tuple[int, int]], narrator: Narrator) -> list[str]:
+    """Return one sentence for each pair of pickup times that a courier cannot both make."""
+    return [
+        narrator.gettext(
+            "A pickup will be late: the courier can't make both {time} and their other job at {other_time}.",
+            time=timestamp(pickup_us),
+            other_time=timestamp(other_us),
+        )
+        for pickup_us, other_us in clashes
+    ]

@@ -47,7 +47,7 @@ _VENDOR_PICKUP_MASK = FieldMask(
 )
 
 # Fields that could identify a job's client. A series ID reveals which jobs have the same client.
-_CLIENT_FIELDS = ("client_id", "entered_by", "series_id", "replaced_by", "replaces")
+_CLIENT_FIELDS = ("client_id", "entered_by", "series_id", "replaced_by", "replaces", "imported_cells")
 # Fields that a courier sees only while the job is in progress. The same applies to stop details.
 _CONTENT_FIELDS = ("reference", "items", "change", "client_name", "client_phone")
 
@@ -181,7 +181,7 @@ def redact_job_for_client(job: pb.Job) -> None:
     Couriers may be at home when they accept, so a client could triangulate their home from a few pickup distances.
     Similarly, the share of pay on hold reveals how close the courier came to a stop.
     """
-    _clear(job, "pickup_distance_metres", "entered_by", "paid_by_hour", "superseded_hold_ids")
+    _clear(job, "pickup_distance_metres", "entered_by", "paid_by_hour", "superseded_hold_ids", "imported_cells")
     if job.money.held_minor_units or job.money.refused_minor_units:
         for field in (
             "pay_minor_units",

@@ -258,7 +258,6 @@ async def list_reviews(pool: asyncpg.Pool, market_id: str, before: int, limit: i
 MAX_SEARCH_RESULTS = 1_000
 # Limits for substring searches on client IDs: the number of clients, and the number of recent jobs per client.
 MAX_CLIENTS = 50
-MAX_JOBS_OF_CLIENT = 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -291,17 +290,20 @@ async def list_ended_jobs(
     return [(row["entered"], row["body"]) for row in rows]
 
 
-async def find_jobs_by_text(pool: asyncpg.Pool, market_id: str, condition: str, name: str) -> set[str]:
-    """Return the IDs of the jobs that match either the full-text ``condition`` or the ID ``name``.
+async def find_jobs_by_text(
+    pool: asyncpg.Pool, market_id: str, condition: str, name: str, client_ids: Sequence[str]
+) -> set[str]:
+    """Return the IDs of the jobs that match the full-text ``condition``, the ID ``name`` or one of the clients.
 
     Args:
         pool: The connection pool.
         market_id: The market ID.
         condition: A tsquery built by ``timeline.subjects.build_search_condition``.
         name: A job, client, courier or vendor ID, or a substring of a client ID.
+        client_ids: The clients whose profiles match the search.
     """
-    limits = MAX_SEARCH_RESULTS, MAX_CLIENTS, MAX_JOBS_OF_CLIENT
-    rows = await pool.fetch(query("jobs_with_text"), market_id, condition, name, *limits)
+    limits = MAX_SEARCH_RESULTS, MAX_CLIENTS
+    rows = await pool.fetch(query("jobs_with_text"), market_id, condition, name, *limits, client_ids)
     return {row["job_id"] for row in rows}
 
 

@@ -6,9 +6,7 @@ import json
 import re
 import sys
 from collections.abc import Sequence
-from contextlib import suppress
 from datetime import tzinfo
-from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, Literal
 
@@ -41,16 +39,10 @@ def _validate_month(month: str) -> str:
 
 def _parse_amount(amount: str, currency: str) -> int:
     """Convert an amount such as "12.50" to minor units. Exit with a usage error if it is invalid, 0 or too large."""
-    with suppress(ArithmeticError):
-        units = Decimal(amount) * money.get_minor_units_per_unit(currency)
-        if abs(units) > MAX_AMOUNT:
-            fail(f"--amount: must be at most {money.format_money(MAX_AMOUNT, currency)}", USAGE)
-        if not units:
-            fail("--amount: must not be 0", USAGE)
-        if units == int(units):
-            return int(units)
-
-    fail(f"--amount: {amount!r} is not a valid amount in {currency}", USAGE)
+    try:
+        return money.parse_decimal(amount, money.get_currency_digits(currency), minimum=1, maximum=MAX_AMOUNT)
+    except ValueError as error:
+        fail(f"--amount: {error}", USAGE)
 
 
 Month = Annotated[

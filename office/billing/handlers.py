@@ -8,7 +8,6 @@ import io
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from datetime import tzinfo
-from decimal import Decimal
 
 import asyncpg
 from google.protobuf.duration_pb2 import Duration
@@ -208,7 +207,7 @@ def _format_csv(
     writer = csv.writer(file, delimiter=";" if request.decimal_comma else ",")
 
     def format_amount(minor_units: int) -> str:
-        return f"{Decimal(minor_units).scaleb(-digits):f}".replace(".", point)
+        return money.format_decimal(minor_units, digits).replace(".", point)
 
     def format_hours(length: Duration) -> str:
         return f"{length.seconds / 3600:.4f}".replace(".", point)

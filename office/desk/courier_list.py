@@ -12,7 +12,7 @@ from dispatcher.log import lookups
 from dispatcher.market import Market, queries
 from geo.units import Ints, from_e7_array
 from gig.v1 import pb
-from office.desk.job_list import check_zone, search_ids
+from office.desk.job_list import check_zone, search_ids, search_profiles
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.methods.page_tokens import DEFAULT_PAGE_SIZE, decode_cursor, decode_number, encode_token
 from services.worker.streams.sessions import Sessions
@@ -47,18 +47,6 @@ class CourierFilter:
             latitudes, longitudes = map(from_e7_array, self._runtime.positions.index.positions_e7(numbers))
             numbers = numbers[queries.zones(market).inside(conditions.zone, latitudes, longitudes)]
         return numbers
-
-
-def search_profiles(market: Market, text: str) -> list[pb.Profile]:
-    """Return the profiles whose ID, name or phone number contains each of the search words."""
-    words = normalise_text(text).split()
-
-    def has_words(profile: pb.Profile) -> bool:
-        digits = "".join(filter(str.isdigit, profile.phone))
-        search_text = normalise_text(f"{profile.person_id} {profile.display_name} {digits}")
-        return all(word in search_text or word in profile.phone for word in words)
-
-    return list(filter(has_words, queries.profiles(market).values()))
 
 
 # --- Pages

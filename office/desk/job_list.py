@@ -9,10 +9,10 @@ from collections.abc import Collection, Iterable
 import numpy as np
 
 from dispatcher.core.errors import InvalidField
-from dispatcher.explain.timeline.subjects import build_search_condition
+from dispatcher.explain.timeline.subjects import build_search_condition, normalise_text
 from dispatcher.log import lookups
 from dispatcher.log.store import FROM_THE_END
-from dispatcher.market import queries
+from dispatcher.market import Market, queries
 from dispatcher.market.job_model.lifecycle import TERMINAL
 from dispatcher.market.job_model.stops import NEVER
 from geo.units import Ints, from_e7_array
@@ -135,6 +135,18 @@ def search_ids(part: str, ids: Iterable[str]) -> Ints:
     return np.unique(np.cumsum([text.count("\n") for text in before_each], dtype=np.int64))
 
 
+def search_profiles(market: Market, text: str) -> list[pb.Profile]:
+    """Return the profiles whose ID, name or phone number contains each of the search words."""
+    words = normalise_text(text).split()
+
+    def has_words(profile: pb.Profile) -> bool:
+        digits = "".join(filter(str.isdigit, profile.phone))
+        search_text = normalise_text(f"{profile.person_id} {profile.display_name} {digits}")
+        return all(word in search_text or word in profile.phone for word in words)
+
+    return list(filter(has_words, queries.profiles(market).values()))
+
+
 LIVE = "live"
 ENDED = "ended"
 # Sort key length for each section of the list.
@@ -185,7 +197,9 @@ async def _search_projections(runtime: MarketRuntime, text: str) -> set[str]:
         if hash_sign:
             return matching_ids
 
-    return matching_ids | await lookups.find_jobs_by_text(pool, runtime.market_id, build_search_condition(text), text)
+    condition = build_search_condition(text)
+    client_ids = [profile.person_id for profile in search_profiles(runtime.market, text)]
+    return matching_ids | await lookups.find_jobs_by_text(pool, runtime.market_id, condition, text, client_ids)
 
 
 async def _add_live(

@@ -1,4 +1,4 @@
-"""Update a job when its spreadsheet row is re-imported. Fields with no column in the file are left unchanged."""
+"""Update a job when its spreadsheet row is re-imported. Only the values that the file has changed are applied."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from google.protobuf.field_mask_pb2 import FieldMask
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.ids import keyed_hash, pack
 from dispatcher.core.messages import copy_message, value_name
 from dispatcher.core.time_zones import to_local_day
 from dispatcher.core.times import timestamp_us
@@ -20,15 +21,34 @@ from geo.travel.models import scalar_great_circle_m
 from gig.v1 import pb
 from office.addresses.parsing import find_house_number, has_note, is_flat_note, split_note
 from office.imports.columns import COLUMNS, WINDOWS
+from office.imports.orders import to_reference_identity
 from services.routing.street_names import to_terms
 
 # Positions this close count as unchanged, because a spreadsheet may round coordinates.
 ROUNDING_M = 2.0
 _ENUMS = {"proof": pb.ProofKind, "goods": pb.Goods}
+DIGEST_BYTES = 8
+
+
+def hash_cells(spec: pb.JobSpec, columns: Collection[str], key: bytes) -> dict[str, bytes]:
+    """Return a keyed hash of each value that a file sets, by COLUMNS key. ``spec`` is a row before geocoding.
+
+    Parsed values are hashed, so that it makes no difference how a spreadsheet program formats them.
+    """
+    digests = {}
+    for column in _select_compared_columns(columns):
+        value = attrgetter(_get_path(column, spec.kind))(spec)
+        texts = [column, _format_value(column, value)]
+        if isinstance(value, pb.Place):
+            texts += [value.address, f"{value.position.latitude:.7f} {value.position.longitude:.7f}"]
+        elif column == "notes":
+            texts.append(split_note(spec.dropoff.address)[1])
+        digests[column] = keyed_hash(key, pack(texts), DIGEST_BYTES)
+    return digests
 
 
 def apply_corrections(
-    old_spec: pb.JobSpec, row_spec: pb.JobSpec, columns: Collection[str], now_us: int
+    old_spec: pb.JobSpec, row_spec: pb.JobSpec, columns: Collection[str], now_us: int, unchanged: Collection[str] = ()
 ) -> tuple[pb.JobSpec, list[pb.RowDifference]]:
     """Apply a re-imported row's values to its job's spec.
 
@@ -37,6 +57,7 @@ def apply_corrections(
         row_spec: The spec parsed from the row.
         columns: The COLUMNS keys that are present in the file.
         now_us: The current market time.
+        unchanged: The keys whose values are the same as when the job was last imported.
 
     Returns:
         A corrected copy of ``old_spec``, and a difference for each changed field.
@@ -49,22 +70,23 @@ def apply_corrections(
         row_spec.ClearField("pickup_after")
 
     # An address can end with a note, such as a flat or floor. If there is no notes column, merge it into the old notes.
-    if "address" in columns and "notes" not in columns:
+    if "address" in columns and "address" not in unchanged and "notes" not in columns:
         old_notes = old_spec.content.dropoff.instructions
         address_notes = row_spec.content.dropoff.instructions
         if not has_note(old_notes, address_notes):
             row_spec.content.dropoff.instructions = _merge_notes(old_notes, address_notes)
             columns = [*columns, "notes"]
 
+    if max(timestamp_us(old_spec.pickup_after), timestamp_us(row_spec.pickup_after)) <= now_us:
+        unchanged = [*unchanged, "pickup_after"]  # neither time is in the future, so both ask for an immediate pickup
+
     new_spec = copy_message(old_spec)
     differences = []
-    for key in _select_compared_columns(old_spec, row_spec, columns, now_us):
-        path = COLUMNS[key].field
-        if old_spec.kind == pb.JOB_KIND_RIDE:
-            path = path.replace("content.dropoff", "content.pickup")
+    for key in _select_compared_columns(columns):
+        path = _get_path(key, old_spec.kind)
         old_value = attrgetter(path)(old_spec)
         new_value = attrgetter(path)(row_spec)
-        if old_value == new_value:
+        if key in unchanged or old_value == new_value:
             continue
 
         if "." in path:  # FieldMask skips the fields of an unset message
@@ -82,9 +104,18 @@ def apply_corrections(
 
 def get_job_day(job: pb.Job, zone: ZoneInfo) -> date:
     """Return the local date of a job's first time constraint, or the date it was placed if it has none."""
+    return _find_booked_day(job, zone) or to_local_day(timestamp_us(job.place_time), zone)
+
+
+def get_job_identity(job: pb.Job, zone: ZoneInfo) -> tuple[str, ...]:
+    """Return the identity that a row with this job's reference and date has."""
+    return (*to_reference_identity(job.reference, _find_booked_day(job, zone)), "0")
+
+
+def _find_booked_day(job: pb.Job, zone: ZoneInfo) -> date | None:
     spec = to_job_spec(job)
-    times = (spec.pickup_after, spec.pickup_before, spec.dropoff_after, spec.dropoff_before, job.place_time)
-    return to_local_day(next(filter(None, map(timestamp_us, times))), zone)
+    times = (spec.pickup_after, spec.pickup_before, spec.dropoff_after, spec.dropoff_before)
+    return next((to_local_day(at_us, zone) for at_us in map(timestamp_us, times) if at_us), None)
 
 
 def _merge_notes(old_notes: str, new_notes: str) -> str:
@@ -144,9 +175,13 @@ def _get_house_number_terms(address: str) -> set[str]:
     return set(to_terms(house_number))
 
 
-def _select_compared_columns(
-    old_spec: pb.JobSpec, row_spec: pb.JobSpec, columns: Collection[str], now_us: int
-) -> Iterator[str]:
+def _get_path(key: str, kind: pb.JobKind.ValueType) -> str:
+    """Return a column's JobSpec path. A ride's contact is at the pickup."""
+    path = COLUMNS[key].field
+    return path.replace("content.dropoff", "content.pickup") if kind == pb.JOB_KIND_RIDE else path
+
+
+def _select_compared_columns(columns: Collection[str]) -> Iterator[str]:
     """Yield the COLUMNS keys for the fields that the file sets, either directly or through another column."""
     keys = {*columns} - {"reference", "client", "latitude", "longitude"}
     if "latitude" in columns:
@@ -154,9 +189,6 @@ def _select_compared_columns(
     if "first_name" in columns:
         keys.add("contact")
     keys |= {key for window in keys & WINDOWS.keys() for key in WINDOWS[window]}
-
-    if max(timestamp_us(old_spec.pickup_after), timestamp_us(row_spec.pickup_after)) <= now_us:
-        keys.discard("pickup_after")  # neither time is in the future, so both specs ask for an immediate pickup
 
     yield from (key for key, column in COLUMNS.items() if key in keys and column.field)
 

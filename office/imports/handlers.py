@@ -1,14 +1,15 @@
 """Import jobs from a spreadsheet. Re-importing a file updates the existing jobs instead of creating duplicates.
 
 Each job ID is derived from the client and the row's key. Previously imported rows can therefore be found in the market
-and its projections, without a separate import history.
+and its projections, without a separate import history. A job also stores hashes of its row's values, so that a later
+file changes only the values that differ from that row.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Container, Iterator, Mapping
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -20,7 +21,7 @@ from dispatcher.core.errors import ClientLimitReached, DispatchError, InvalidFie
 from dispatcher.core.messages import copy_message
 from dispatcher.core.roles import Role
 from dispatcher.core.times import timestamp_us
-from dispatcher.core.validation import find_message_violations
+from dispatcher.core.validation import find_message_violations, find_missing_coordinates
 from dispatcher.log import lookups
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model import lifecycle, stops
@@ -32,7 +33,13 @@ from office.addresses.parsing import split_note
 from office.addresses.recipients import Recipients
 from office.imports.cells import require_one_meaning, tidy
 from office.imports.columns import COLUMNS, WINDOWS, find_column_by_field
-from office.imports.corrections import apply_corrections, get_job_day, keep_unchanged_place
+from office.imports.corrections import (
+    apply_corrections,
+    get_job_day,
+    get_job_identity,
+    hash_cells,
+    keep_unchanged_place,
+)
 from office.imports.headings import Naming
 from office.imports.orders import (
     CORRECTABLE_KEYS,
@@ -60,6 +67,8 @@ MAX_PAGE_ROWS = 50
 MAX_PAGE_S = 3.0
 # How many of a client's most recent jobs are compared with the file, to detect corrected dates and deleted rows.
 COMPARED_JOBS = 1500
+# The column key for each end of a trip.
+_PLACE_COLUMNS = {"pickup": "pickup", "dropoff": "address"}
 
 
 @dataclass(slots=True, kw_only=True)
@@ -84,6 +93,8 @@ class Import:
     _recipients: dict[str, Recipients] = field(default_factory=dict)
     # Recent jobs that do not match any row, by client ID. An edited row may correspond to one of them.
     _unmatched: dict[str, list[pb.Job]] = field(default_factory=dict)
+    # Recent jobs with a reference that were not imported, by the ID that an import would have given them.
+    _hand_entered: dict[str, pb.Job] = field(default_factory=dict)
     # Clients with at least one row in this file that has been imported before.
     _repeating_clients: set[str] = field(default_factory=set)
 
@@ -159,7 +170,7 @@ class Import:
         return ParseContext(queries.time_zone(market), queries.policy(market).currency_code, self.runtime.clock.now())
 
     async def _list_unmatched_jobs(self, client_id: str, context: ParseContext) -> list[pb.Job]:
-        """Return a client's recent jobs whose IDs do not match any row in the file."""
+        """Return a client's recent jobs that do not match any row in the file."""
         if client_id not in self._unmatched:
             identities = [row for client, row in self._rows_in_file if client == client_id and isinstance(row, tuple)]
             identities += [to_twin_identity(identity, context.today) for identity in identities]
@@ -167,7 +178,14 @@ class Import:
 
             pool = await self.runtime.wait_for_projections()
             jobs = await lookups.list_newest_jobs(pool, self.runtime.market_id, client_id, COMPARED_JOBS)
-            self._unmatched[client_id] = [job for job in jobs if job.job_id not in ids]
+            self._unmatched[client_id] = []
+            for job in jobs:
+                import_id = job.job_id
+                if job.reference and not job.imported:
+                    import_id = self.runtime.market.derive_id("import", client_id, *get_job_identity(job, context.zone))
+                    self._hand_entered.setdefault(import_id, job)
+                if import_id not in ids:
+                    self._unmatched[client_id].append(job)
             if any(job.job_id in ids for job in jobs):
                 self._repeating_clients.add(client_id)
         return self._unmatched[client_id]
@@ -223,6 +241,9 @@ class Import:
             raise identity
 
         row.client_id = order.cells.get("client", request.client_id)
+        row.client_name = queries.profile(self.runtime.market, row.client_id).display_name
+        await self._list_unmatched_jobs(row.client_id, context)  # also finds the hand-entered jobs
+
         job_id = self.runtime.market.derive_id("import", row.client_id, *identity)
         existing_job = await self._find_job(job_id)
         if existing_job is None:
@@ -238,7 +259,7 @@ class Import:
             item_id=job_id,
             request_key=None if request.preview else self._build_key(job_id),
             caller_id=self.call.caller.person_id,
-            is_import=True,
+            imported_cells=_to_cells(self._hash_cells(order, row.spec.kind, context, job_id)),
         )
 
         if request.preview:
@@ -260,9 +281,7 @@ class Import:
         reference = normalize_reference(order.cells.get("reference", ""))
         day = find_order_day(order.cells, context.zone)
         jobs = await self._list_unmatched_jobs(row.client_id, context)
-        namesakes = [
-            job for job in jobs if reference and job.imported and normalize_reference(job.reference) == reference
-        ]
+        namesakes = [job for job in jobs if reference and normalize_reference(job.reference) == reference]
         for job in namesakes:
             if job.HasField("change") and get_job_day(job, context.zone) == day:  # already moved to this day
                 return job
@@ -271,7 +290,8 @@ class Import:
         if self.call.request.repeat_orders:
             return None
 
-        moved_job = next((job for job in namesakes if _is_before_pickup(job) and _is_similar(row, job)), None)
+        movable_jobs = (job for job in namesakes if _is_before_pickup(job) and not job.series_id)
+        moved_job = next((job for job in movable_jobs if _is_similar(row, job)), None)
         row.is_moved = moved_job is not None
         if moved_job is None and self.call.request.preview and row.client_id == self.call.request.client_id:
             similar_jobs = (*namesakes, *(job for job in jobs if not job.reference and _is_similar(row, job)))
@@ -295,7 +315,13 @@ class Import:
         job = queries.jobs(self.runtime.market).get(job_id)
         if job is not None:
             return await self.runtime.read(lambda _market: copy_message(job))
-        return await lookups.get_job(await self.runtime.wait_for_projections(), self.runtime.market_id, job_id)
+        past_job = await lookups.get_job(await self.runtime.wait_for_projections(), self.runtime.market_id, job_id)
+        return past_job or self._hand_entered.get(job_id)
+
+    def _hash_cells(
+        self, order: OrderRow, kind: pb.JobKind.ValueType, context: ParseContext, job_id: str
+    ) -> dict[str, bytes]:
+        return hash_cells(_parse_order(order, kind, context), self._columns, self.runtime.derive_key("cells", job_id))
 
     async def _fill_spec(
         self,
@@ -303,46 +329,54 @@ class Import:
         order: OrderRow,
         context: ParseContext,
         current_spec: pb.JobSpec | None = None,
+        unchanged: Container[str] = (),
     ) -> None:
         """Parse, validate and geocode an order into ``row.spec``, so that it is ready for PlaceJob.
 
         ``current_spec`` is the spec of the row's existing job, whose places are kept if the row has not changed them.
+        ``unchanged`` has the columns that are known to be the same as in the last import.
         """
         request = self.call.request
         market = self.runtime.market
         spec = row.spec
         kind = current_spec.kind if current_spec else request.kind
         policy = queries.policy(market)
-        spec.CopyFrom(parse_job_spec(order.cells, kind or get_default_kind(policy), context))
-        if order.articles:
-            spec.content.items.extend(parse_items(order.articles))
+        spec.CopyFrom(_parse_order(order, kind or get_default_kind(policy), context))
         spec.pays_cash = spec.kind == pb.JOB_KIND_RIDE and policy.payments.rides_paid_in_car
         if current_spec and not spec.HasField("pickup"):
             spec.pickup.CopyFrom(current_spec.pickup)
 
-        for choice in request.choices:
-            for end in ("pickup", "dropoff"):
-                if choice.row == order.row and choice.HasField(end):
-                    place = getattr(spec, end)
-                    chosen_place = getattr(choice, end)
-                    row.matches.add(field=end, text=place.address, found=chosen_place.label)
-                    _, note = split_note(place.address)
-                    add_notes(getattr(spec.content, end), note)
-                    place.CopyFrom(chosen_place)
+        for end, column in _PLACE_COLUMNS.items():
+            place = getattr(spec, end)
+            if known_place := self._find_choice(order, end):
+                row.matches.add(field=end, text=place.address, found=known_place.label)
+            elif column in unchanged:
+                known_place = getattr(current_spec, end)
+            if known_place:
+                add_notes(getattr(spec.content, end), split_note(place.address)[1])
+                place.CopyFrom(known_place)
 
+        if not spec.HasField("pickup") and request.HasField("default_pickup") and row.client_id == request.client_id:
+            spec.pickup.CopyFrom(request.default_pickup)
         if not spec.HasField("pickup"):
             profile = queries.profile(market, row.client_id)
             if not profile.HasField("place"):
                 raise InvalidField("pickup", "is required, because the client has no usual pickup", "NO_PICKUP")
             spec.pickup.CopyFrom(profile.place)
 
-        for path, text in find_message_violations(spec):
+        edit = pb.QuoteChangeRequest(spec=spec, based_on=current_spec)
+        for path, text in (*find_message_violations(spec), *find_missing_coordinates(edit)):
             raise InvalidField(path, text)
 
         for end, place in (("pickup", spec.pickup), ("dropoff", spec.dropoff)):
             with keep_unchanged_place(getattr(current_spec, end), place) if current_spec else nullcontext():
                 if place.address:
                     row.matches.append(await self._locate(end, row))
+
+    def _find_choice(self, order: OrderRow, end: str) -> pb.Place | None:
+        """Return the place that the user has chosen for an order's "pickup" or "dropoff", if any."""
+        places = (getattr(choice, end) for choice in reversed(self.call.request.choices) if choice.row == order.row)
+        return next((place for place in places if place.ByteSize()), None)
 
     async def _locate(self, end: str, row: pb.ImportedRow) -> pb.AddressMatch:
         """Geocode a row's pickup or drop-off. Each client's past recipients are loaded once and reused for all rows."""
@@ -407,16 +441,23 @@ class Import:
 
         if not columns & {"pickup_after", "pickup_before", "deliver_after", "deliver_before", *WINDOWS}:
             order = replace(order, cells={key: text for key, text in order.cells.items() if key != "date"})
-        await self._fill_spec(row, order, _rewind_context(job, context), to_job_spec(job))
+        first_context = _rewind_context(job, context)
+        old_digests = {cell.column: cell.digest for cell in job.imported_cells}
+        digests = self._hash_cells(order, job.kind, first_context, job.job_id)
+        unchanged = {column for column, _ in digests.items() & old_digests.items()}
+        unchanged -= {column for end, column in _PLACE_COLUMNS.items() if self._find_choice(order, end)}
+        await self._fill_spec(row, order, first_context, to_job_spec(job), unchanged)
 
         async with self.lock:
             job = queries.jobs(self.runtime.market).get(job.job_id, job)  # it may have changed during geocoding
             if row.spec.goods and row.spec.goods != job.goods:
                 row.spec.goods = queries.resolve_goods(self.runtime.market, row.client_id, row.spec)
-            spec, differences = apply_corrections(to_job_spec(job), row.spec, columns, context.now_us)
+            spec, differences = apply_corrections(to_job_spec(job), row.spec, columns, context.now_us, unchanged)
 
             has_ended = job.state in lifecycle.TERMINAL
-            row.was_edited = job.HasField("change")
+            if has_ended and not job.imported and _is_similar(row, job):
+                differences = []  # whoever entered the order by hand may have worded it differently
+            row.was_edited = job.HasField("change") or not job.imported
             # Retention deletes the free-text fields of finished jobs, so ignore differences from empty values.
             row.differences.extend(difference for difference in differences if difference.old or not has_ended)
             row.spec.CopyFrom(to_job_spec(job) if has_ended else spec)
@@ -427,9 +468,9 @@ class Import:
                 text = f"belongs to job {job.number}, which has ended: give a new order its own reference or date"
                 raise InvalidField("reference", text, "REFERENCE_USED")
             else:
-                await self._change_job(row)
+                await self._change_job(row, _to_cells(old_digests | digests))
 
-    async def _change_job(self, row: pb.ImportedRow) -> None:
+    async def _change_job(self, row: pb.ImportedRow, cells: tuple[pb.ImportedCell, ...]) -> None:
         """Quote the change from the existing job to ``row.spec``, and apply it if requested."""
         request = self.call.request
         runtime = self.runtime
@@ -438,7 +479,9 @@ class Import:
             raise InvalidField(path, text)
 
         build_command = partial(Command, role=caller.role, caller_id=caller.person_id, live=runtime.positions)
-        quote = build_command(pb.QuoteChangeRequest(client_id=row.client_id, job_id=row.job_id, spec=row.spec))
+        quote = build_command(
+            pb.QuoteChangeRequest(client_id=row.client_id, job_id=row.job_id, spec=row.spec), imported_cells=cells
+        )
         change = await runtime.read_with_routes(lambda _market: runtime.preview(quote)[-1].change_quoted.change)
         _show_price(row, change)
         row.status = pb.IMPORT_STATUS_DIFFERS
@@ -455,6 +498,17 @@ class Import:
         row.status = await runtime.submit(
             acceptance, lambda market: _get_change_status(queries.job(market, row.job_id))
         )
+
+
+def _parse_order(order: OrderRow, kind: pb.JobKind.ValueType, context: ParseContext) -> pb.JobSpec:
+    spec = parse_job_spec(order.cells, kind, context)
+    if order.articles:
+        spec.content.items.extend(parse_items(order.articles))
+    return spec
+
+
+def _to_cells(digests: Mapping[str, bytes]) -> tuple[pb.ImportedCell, ...]:
+    return tuple(pb.ImportedCell(column=column, digest=digest) for column, digest in digests.items())
 
 
 def _rewind_context(job: pb.Job, context: ParseContext) -> ParseContext:
@@ -516,12 +570,13 @@ def _resolve_clients(orders: list[OrderRow], market: Market, default_id: str) ->
 
 
 def _show_job(row: pb.ImportedRow, job: pb.Job) -> None:
-    """Copy a job's ID, number, places, pickup time, drop-off details and fare into its row."""
+    """Copy a job's ID, number, state, places, pickup time, drop-off details and fare into its row."""
     pickup = job.stops[stops.FIRST]
     dropoff = stops.get_dropoff(job)
 
     row.job_id = job.job_id
     row.number = job.number
+    row.job_state = job.state
     row.spec.pickup.CopyFrom(pickup.place)
     row.spec.dropoff.CopyFrom(dropoff.place)
 

@@ -536,6 +536,11 @@ def compute_identities(orders: Sequence[OrderRow], context: ParseContext) -> lis
     return results
 
 
+def to_reference_identity(reference: str, day: date | None) -> tuple[str, ...]:
+    """Return the identity of an order with a reference, without its occurrence number."""
+    return "reference", normalize_reference(reference), str(day or "")
+
+
 def to_twin_identity(identity: tuple[str, ...], today: date) -> tuple[str, ...]:
     """Return the identity that the order would have with today's date removed, or added to an undated reference."""
     if identity[0] != "reference":
@@ -578,7 +583,7 @@ def _compute_identity(order: OrderRow, context: ParseContext) -> tuple[str, ...]
     cells = order.cells
     moments = _parse_moments(order.cells, context.zone)
     if "reference" in cells:
-        return "reference", normalize_reference(cells["reference"]), str(_find_day(moments) or "")
+        return to_reference_identity(cells["reference"], _find_day(moments))
 
     # Normalise the values, so that the identity stays the same if a spreadsheet program opens and saves the file.
     keys = cells.keys() - {*WINDOWS, "client", *CORRECTABLE_KEYS}

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Callable
 from itertools import islice
 from typing import Any, NoReturn
 
@@ -13,10 +12,7 @@ from google.protobuf.message import Message
 
 from dispatcher.core.messages import get_descriptor, require_unique_keys
 from dispatcher.core.validation import Violation
-from dispatcher.core.validation.json_values import drop_unknown_fields, find_json_violations
-
-# Called with the path of each unknown field that is ignored. If None, unknown fields are rejected instead.
-OnUnknown = Callable[[str], object] | None
+from dispatcher.core.validation.json_values import Dialect, find_json_violations, uses_camel_case
 
 # Integers with up to this many digits are parsed exactly. Longer ones are out of range for every field.
 MAX_INTEGER_DIGITS = 1000
@@ -28,22 +24,22 @@ class NotJson(ValueError):
     """The input is not a valid JSON object. The message gives the location of the error."""
 
 
-def parse(text: str, into: Message, on_unknown: OnUnknown = None) -> list[Violation]:
+def parse(text: str, into: Message, is_from_app: bool = False) -> list[Violation]:
     """Parse JSON into a request, and return any violations. If there are any, the request is left unchanged.
 
-    Every request may have a request ID. Methods that do not declare one are safe to repeat without it.
+    Every request may have a request ID. Methods that do not declare one are safe to repeat without it. Only apps
+    may send null for an omitted field: in a staff request, it could widen a selection.
 
     Raises:
         NotJson: The text is not a JSON object.
     """
     descriptor = get_descriptor(into)
     content = _load(text)
+    dialect = Dialect(is_camel_case=uses_camel_case(content), allows_null=is_from_app)
     if "request_id" not in descriptor.fields_by_name:
         content = {name: value for name, value in content.items() if name not in ("requestId", "request_id")}
-    if on_unknown is not None:
-        content = drop_unknown_fields(content, descriptor, on_unknown)
 
-    violations = list(islice(find_json_violations(content, descriptor), MAX_VIOLATIONS))
+    violations = list(islice(find_json_violations(content, descriptor, dialect), MAX_VIOLATIONS))
     if violations:
         return violations
 

@@ -6,12 +6,9 @@ is read, so a rejection takes only 0.1 ms and buffers nothing. ``AdmissionContro
 
 from __future__ import annotations
 
-import logging
-from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from functools import cache
-from time import monotonic
 from typing import Any, TypeVar
 
 from google.protobuf.message import DecodeError, Message
@@ -19,8 +16,8 @@ from google.rpc import status_pb2
 
 from dispatcher.core.errors import InvalidField, NotAllowed, Unauthenticated
 from dispatcher.core.messages import find_messages_with_paths
-from dispatcher.core.roles import Role
-from dispatcher.core.validation import find_message_violations, is_column_value_path
+from dispatcher.core.roles import APP_ROLES, Role
+from dispatcher.core.validation import find_message_violations, find_missing_coordinates, is_column_value_path
 from dispatcher.core.validation.rules import find_required_fields
 from dispatcher.languages import ENGLISH, choose_language_code
 from gig.v1 import pb
@@ -29,7 +26,6 @@ from services.calls.call import Call
 from services.calls.caller import AUTHORIZATION, MARKET, ME, PERSON_ID, ROLE, Caller
 from services.calls.contract import MAX_BATCH
 from services.calls.device_tokens import CLIENT_KEY, PREFIXES
-from services.calls.json_requests import OnUnknown
 from services.calls.kinds import find_unused_fields
 from services.calls.methods import SEARCH, Method
 from services.edge.auth.claims import subject_to_id
@@ -37,11 +33,9 @@ from services.edge.auth.devices import Devices
 from services.edge.auth.tokens import Tokens
 from services.edge.limits.limits import BYTES_PER_CALL, Limits
 
-log = logging.getLogger(__name__)
-
 M = TypeVar("M", bound=Message)
-# Decodes a request body, or raises InvalidRequest.
-Reader = Callable[[type[Message], bytes, OnUnknown], Message]
+# Decodes a request body, or raises InvalidRequest. The last argument is whether the request comes from an app.
+Reader = Callable[[type[Message], bytes, bool], Message]
 
 SCHEME = "bearer "
 TOKEN_HINT = "send `authorization: Bearer <token>` (`gig token` creates one for development)"
@@ -54,11 +48,6 @@ ACCEPT_LANGUAGE = "accept-language"
 ORIGIN_KEYS = (MARKET, TRACEPARENT, ACCEPT_LANGUAGE, ROLE)
 # For rate limiting, a page counts as one call, plus one more for every full block of this many items.
 ITEMS_PER_CALL = 100
-# The roles whose apps the operator may be unable to update. Requests in all other roles are always parsed strictly.
-APP_ROLES = frozenset({Role.CLIENT, Role.COURIER, Role.VENDOR})
-# The minimum wall-clock time between warnings about ignored fields, and the number of fields in each.
-WARN_EVERY_S = 10.0
-MAX_LOGGED_FIELDS = 10
 NOT_A_REQUEST = errors.invalid_argument([], "the request body is not a valid message for this method")
 
 
@@ -98,17 +87,12 @@ NO_ORIGIN = Origin()
 
 
 class AdmissionControl:
-    """Decides which requests are allowed through to a worker. See ``Settings.strict_apps`` for that argument."""
+    """Decides which requests are allowed through to a worker."""
 
-    def __init__(
-        self, tokens: Tokens, limits: Limits, devices: Devices | None = None, *, strict_apps: bool = True
-    ) -> None:
+    def __init__(self, tokens: Tokens, limits: Limits, devices: Devices | None = None) -> None:
         self.tokens = tokens
         self.limits = limits
         self.devices = devices
-        self._strict_apps = strict_apps
-        self._warnings = deque[str](maxlen=1000)
-        self._next_warning_s = 0.0
 
     async def authenticate(self, metadata: Iterable[tuple[str, Any]] | None) -> Caller:
         """Identify the caller from the bearer token in the request metadata, or raise Unauthenticated."""
@@ -167,12 +151,8 @@ class AdmissionControl:
         # Charge for the size before spending any time on decoding.
         limits.charge_calls(caller, len(data) // BYTES_PER_CALL)
 
-        roles = _find_possible_roles(method, caller, origin.role)
-        is_strict = self._strict_apps or method.serving.is_always_strict or not roles <= APP_ROLES
-        ignored_fields: list[str] = []
-        request: Any = read(method.request_class, data, None if is_strict else ignored_fields.append)
-        if ignored_fields:
-            self._warn_of_ignored_fields(method, ignored_fields)
+        is_from_app = _find_possible_roles(method, caller, origin.role) <= APP_ROLES
+        request: Any = read(method.request_class, data, is_from_app)
 
         _fill_in_caller_id(method, caller, origin.role, request)
         _check_valid(request)
@@ -195,14 +175,6 @@ class AdmissionControl:
             language=origin.language,
             has_addresses=searches > 0,
         )
-
-    def _warn_of_ignored_fields(self, method: Method, fields: list[str]) -> None:
-        """Log each distinct warning once, so that a frequent request cannot crowd out the others."""
-        warning = f"{method.path}: ignored the unknown JSON fields {sorted(set(fields))[:MAX_LOGGED_FIELDS]!a}"
-        if monotonic() >= self._next_warning_s and warning not in self._warnings:
-            self._next_warning_s = monotonic() + WARN_EVERY_S
-            self._warnings.append(warning)
-            log.warning("%s. Fix the app, then set strict_apps = true", warning)
 
     def admit_stream(self, method: Method, caller: Caller) -> None:
         """Authorise and rate-limit the opening of a courier's stream, which counts as one call."""
@@ -321,7 +293,7 @@ def _count_addresses(request: Message) -> int:
     return len(places)
 
 
-def read_binary(message_class: type[M], data: bytes, _on_unknown: OnUnknown = None) -> M:
+def read_binary(message_class: type[M], data: bytes, _is_from_app: bool = False) -> M:
     """Decode a request from the protobuf wire format, or raise InvalidRequest."""
     request = decode(message_class, data)
     if request is None:
@@ -358,7 +330,7 @@ def validate_to_status(request: Message) -> status_pb2.Status | None:
     violations = [
         (path, text) for path, text in find_message_violations(request) if not is_column_value_path(request, path)
     ]
-    violations = violations or list(find_unused_fields(request))
+    violations = violations or [*find_missing_coordinates(request), *find_unused_fields(request)]
     return errors.invalid_argument(violations) if violations else None
 
 

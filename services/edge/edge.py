@@ -158,7 +158,7 @@ class Edge:
         router = Router(bus)
         limits = Limits(config.quotas, registry)
         self.devices = Devices(router.ask_about_session, limits.charge_request, lambda: bus.directory.markets)
-        admission = AdmissionControl(config.tokens, limits, self.devices, strict_apps=settings.strict_apps)
+        admission = AdmissionControl(config.tokens, limits, self.devices)
 
         self._probe = QueueProbe(limits, registry)
         credentials = config.certificates.grpc_credentials() if config.certificates is not None else None

@@ -105,7 +105,7 @@ def find_unusable(updates: PositionUpdates, accuracies_m: Floats, *, is_planar: 
     faults[accuracies_m > MAX_ACCURACY_M] = INACCURATE
     faults[(accuracies_m < 0) | np.isnan(accuracies_m)] = INVALID
     if not is_planar:
-        faults[(updates.latitudes == 0) & (updates.longitudes == 0)] = ZERO
+        faults[(updates.latitudes == 0) | (updates.longitudes == 0)] = ZERO
     return faults
 
 

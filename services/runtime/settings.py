@@ -478,11 +478,6 @@ class Settings(BaseSettings):
         "desk without personal data). Defaults to all four for local requests to a server that is only "
         "reachable locally, and to health otherwise.",
     )
-    strict_apps: bool = Field(
-        False,
-        description="Reject unknown JSON fields from client and courier apps, instead of logging and ignoring them. "
-        "Staff requests, imports and erasure are always strict. `gig init` turns this on.",
-    )
     web_origins: Origins = Field(
         (),
         description="Origins allowed to call the HTTP API from a browser (CORS), such as https://app.example.com. Use "
@@ -726,6 +721,7 @@ def resolve(flags: Mapping[str, Any], file: Path | None = None, *, kind: type[Se
 def _read_settings(file: Path, kind: type[Settings]) -> dict[str, Any]:
     """Read a settings file, resolving relative paths against the file's directory."""
     values = read_toml(file, "settings")
+    values.pop("strict_apps", None)  # `gig init` wrote this in 0.7.0
     for name, field in kind.model_fields.items():
         text = values.get(name)
         if not isinstance(text, str) or not text or "://" in text or text.startswith("~"):

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from difflib import get_close_matches
-from functools import cache, partial
+from functools import cache
 from math import isfinite
 from typing import Any
 
@@ -39,43 +40,48 @@ AS_STRINGS: dict[str, tuple[type[Any], str]] = {
 }
 
 
+_NUMBER_TYPES = frozenset({*RANGES, FieldDescriptor.CPPTYPE_DOUBLE, FieldDescriptor.CPPTYPE_FLOAT})
+
+
+@dataclass(frozen=True, slots=True)
+class Dialect:
+    """The conventions of a JSON document's author.
+
+    Attributes:
+        is_camel_case: Whether to suggest names in camelCase, unless the unknown name has an underscore.
+        allows_null: Whether null stands for an omitted field. It never does for a number, because JavaScript writes NaN
+            as null.
+    """
+
+    is_camel_case: bool = False
+    allows_null: bool = True
+
+
+_POLICY_FILE = Dialect()
+
+
+def uses_camel_case(value: Any) -> bool:
+    """Return whether any name in a JSON value has a capital letter."""
+    values = [value]
+    for item in values:
+        if isinstance(item, dict):
+            if any(name != name.lower() for name in item):
+                return True
+            values += item.values()
+        elif isinstance(item, list):
+            values += item
+    return False
+
+
 @cache
 def index_json_fields(descriptor: Descriptor) -> dict[str, FieldDescriptor]:
     """Index a message's fields by both their JSON name and their protobuf name."""
     return {name: field for field in descriptor.fields for name in (field.json_name, field.name)}
 
 
-def drop_unknown_fields(
-    value: Any, descriptor: Descriptor | None, on_unknown: Callable[[str], object], prefix: str = ""
-) -> Any:
-    """Return the JSON for a message, or a list of messages, with unknown fields removed.
-
-    Args:
-        value: The parsed JSON.
-        descriptor: The message type, or None if the value is not a message.
-        on_unknown: Called with the path of each removed field, without list indexes.
-        prefix: The path of the value, followed by a dot.
-    """
-    if descriptor is None:
-        return value
-
-    clean = partial(drop_unknown_fields, on_unknown=on_unknown, prefix=prefix)
-    if isinstance(value, list):
-        return [clean(element, descriptor) if isinstance(element, dict) else element for element in value]
-    if not isinstance(value, dict):
-        return value
-
-    fields = index_json_fields(descriptor)
-    known = {}
-    for name, child in value.items():
-        if name in fields:
-            known[name] = clean(child, fields[name].message_type, prefix=f"{prefix}{name}.")
-        else:
-            on_unknown(prefix + shorten_for_error(name))
-    return known
-
-
-def find_json_violations(content: dict[str, Any], descriptor: Descriptor, prefix: str = "") -> Iterator[Violation]:
+def find_json_violations(
+    content: dict[str, Any], descriptor: Descriptor, dialect: Dialect = _POLICY_FILE, prefix: str = ""
+) -> Iterator[Violation]:
     """Yield a violation for each JSON field that is unknown, duplicated, of the wrong type or in a oneof conflict."""
     fields = index_json_fields(descriptor)
     names: set[str] = set()
@@ -83,12 +89,12 @@ def find_json_violations(content: dict[str, Any], descriptor: Descriptor, prefix
         field = fields.get(name)
         if field is None:
             short_name = shorten_for_error(name)
-            yield prefix + short_name, _describe_unknown(short_name, descriptor)
+            yield prefix + short_name, _describe_unknown(short_name, descriptor, dialect)
         elif field.name in names:
             yield prefix + field.name, "appears twice, under both of its names"
         else:
             names.add(field.name)
-            yield from _check_field(value, field, prefix + field.name)
+            yield from _check_field(value, field, dialect, prefix + field.name)
 
     set_names = {fields[name].name for name, value in content.items() if name in fields and value is not None}
     for group in descriptor.oneofs:
@@ -97,8 +103,8 @@ def find_json_violations(content: dict[str, Any], descriptor: Descriptor, prefix
             yield prefix + members[-1], f"cannot be combined with {', '.join(members[:-1])}: choose one of them"
 
 
-def _describe_unknown(name: str, descriptor: Descriptor) -> str:
-    """Return the error message for an unknown field name."""
+def _describe_unknown(name: str, descriptor: Descriptor, dialect: Dialect) -> str:
+    """Return the error message for an unknown field name, with suggestions in the author's spelling."""
     declaration = DescriptorProto()
     descriptor.CopyToProto(declaration)
     if name in declaration.reserved_name:
@@ -113,9 +119,13 @@ def _describe_unknown(name: str, descriptor: Descriptor) -> str:
     if "amount" in snake_case:
         matches = [own_name for own_name in own_names if own_name.endswith("minor_units")] or matches
 
+    names = matches or own_names
+    if dialect.is_camel_case and "_" not in name:
+        names = [re.sub(r"_(.)", lambda match: match[1].upper(), name) for name in names]
+
     if matches:
-        return f"is not a field of {descriptor.name}; did you mean {' or '.join(matches)}?"
-    return f"is not a field of {descriptor.name}, which has {', '.join(own_names) or 'no fields'}"
+        return f"is not a field of {descriptor.name}; did you mean {' or '.join(names)}?"
+    return f"is not a field of {descriptor.name}, which has {', '.join(names) or 'no fields'}"
 
 
 def _list_nested_paths(descriptor: Descriptor) -> list[str]:
@@ -128,21 +138,22 @@ def _list_nested_paths(descriptor: Descriptor) -> list[str]:
     ]
 
 
-def _check_field(value: Any, field: FieldDescriptor, path: str) -> Iterator[Violation]:
-    """Yield the violations in a field's value. Null is treated as an absent field."""
+def _check_field(value: Any, field: FieldDescriptor, dialect: Dialect, path: str) -> Iterator[Violation]:
+    """Yield the violations in a field's value."""
     if value is None:
-        return
-
-    if not field.is_repeated:
-        yield from _check_value(value, field, path)
+        is_number = field.cpp_type in _NUMBER_TYPES and not field.is_repeated
+        if is_number or not dialect.allows_null:
+            yield path, "must not be null: send a value, or leave the field out"
+    elif not field.is_repeated:
+        yield from _check_value(value, field, dialect, path)
     elif not isinstance(value, list):
         yield path, "must be a list"
     else:
         for index, element in enumerate(value):
-            yield from _check_value(element, field, f"{path}[{index}]")
+            yield from _check_value(element, field, dialect, f"{path}[{index}]")
 
 
-def _check_value(value: Any, field: FieldDescriptor, path: str) -> Iterator[Violation]:
+def _check_value(value: Any, field: FieldDescriptor, dialect: Dialect, path: str) -> Iterator[Violation]:
     kind = field.message_type
     if kind is not None and kind.full_name in AS_STRINGS:
         message, example = AS_STRINGS[kind.full_name]
@@ -150,7 +161,7 @@ def _check_value(value: Any, field: FieldDescriptor, path: str) -> Iterator[Viol
             yield path, f"must be {example}"
     elif kind is not None:
         if isinstance(value, dict):
-            yield from find_json_violations(value, kind, f"{path}.")
+            yield from find_json_violations(value, kind, dialect, f"{path}.")
         else:
             yield path, "must be an object"
     else:

@@ -212,7 +212,7 @@ def describe_stop_change(body: pb.StopChanged, narrator: Narrator) -> str:
     if not body.stop_id and any(line.kind == pb.PRICE_LINE_KIND_METER for line in job.fare.lines):
         return narrator.gettext("The fare is now {fare}.", fare=job.fare.total)
     if not body.stop_id:  # a quoted change
-        return _describe_new_route(job, narrator)
+        return _describe_new_terms(job, narrator) if body.keeps_places else _describe_new_route(job, narrator)
 
     stop = get_stop(job, body.stop_id)
     name = sentences.name_stop(stop.purpose, stop.stop_id, narrator.language)
@@ -226,6 +226,15 @@ def describe_stop_change(body: pb.StopChanged, narrator: Narrator) -> str:
         texts.append(narrator.gettext("The address is {place}.", place=label))
     texts.append(narrator.gettext("The fare is now {fare}.", fare=job.fare.total))
     return join_sentences(*texts)
+
+
+def _describe_new_terms(job: pb.Job, narrator: Narrator) -> str:
+    change = job.change
+    sentence = sentences.describe_pickup_change(change, narrator.language).strip()
+    fare = (
+        narrator.gettext("The fare is now {fare}.", fare=job.fare.total) if change.fare_difference_minor_units else ""
+    )
+    return join_sentences(sentence or narrator.gettext("The order's details were updated."), fare)
 
 
 def _describe_new_route(job: pb.Job, narrator: Narrator) -> str:

@@ -147,6 +147,8 @@ def _get_job_texts(body: pb.JobPlaced | pb.StopChanged) -> Iterator[str]:
         yield details.contact_reference
         yield details.contact_name
         yield details.phone
+        groups = re.findall(r"\d+", details.phone)
+        yield from ("".join(groups[first:]) for first in range(len(groups) - 1))  # as typed without spaces or prefix
 
     for item in body.job.items:
         yield item.title

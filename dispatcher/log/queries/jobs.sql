@@ -47,7 +47,7 @@ ORDER BY entered
 
 -- name: jobs_with_text
 -- The newest jobs with these words ($2) in a text, the newest ones of this id ($3): of the job or of a person, and those
--- of clients whose id contains it.
+-- of clients whose id contains it or who are listed ($6).
 SELECT unnest(job_ids) AS job_id FROM (
     SELECT job_ids FROM event_text WHERE market_id = $1 AND words @@ $2::text::tsquery ORDER BY sequence DESC LIMIT $4
 ) AS found
@@ -59,11 +59,16 @@ UNION (
 UNION (
     SELECT job_id FROM job WHERE market_id = $1 AND vendor_id = $3 AND vendor_id <> '' ORDER BY entered DESC LIMIT $4
 )
-UNION SELECT newest.job_id FROM (
-    SELECT client_id FROM client WHERE market_id = $1 AND strpos(lower(client_id), lower($3)) > 0 LIMIT $5
-) AS named CROSS JOIN LATERAL (
-    SELECT job_id FROM job WHERE market_id = $1 AND client_id = named.client_id ORDER BY entered DESC LIMIT $6
-) AS newest
+UNION (
+    SELECT newest.job_id FROM (
+        SELECT client_id FROM client
+        WHERE market_id = $1 AND (strpos(lower(client_id), lower($3)) > 0 OR client_id = ANY ($6::text[])) LIMIT $5
+    ) AS named CROSS JOIN LATERAL (
+        SELECT job_id, entered FROM job
+        WHERE market_id = $1 AND client_id = named.client_id ORDER BY entered DESC LIMIT $4
+    ) AS newest
+    ORDER BY newest.entered DESC LIMIT $4
+)
 
 -- name: list_jobs
 SELECT entered, body FROM job

@@ -13,6 +13,9 @@ SELECT
     OR EXISTS (SELECT FROM review WHERE market_id = $1 AND subject_id = $2)
     OR EXISTS (SELECT FROM webhook WHERE market_id = $1 AND client_id = $2 AND name = '')
 
+-- name: is_in_events
+SELECT EXISTS (SELECT FROM event WHERE market_id = $1 AND sequence > $3 AND position($2::bytea IN body) > 0)
+
 -- name: people_with_text
 SELECT DISTINCT person_id FROM (
     SELECT person_id FROM event_text

@@ -6,7 +6,7 @@ from dispatcher.core.events import event_body
 from dispatcher.core.times import timestamp_us
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import LAST
-from dispatcher.market.shared.reservations import OFFERED, hold, is_reserved, reschedule
+from dispatcher.market.shared.reservations import OFFERED, hold, is_reserved, reschedule, schedule_next_decision
 from dispatcher.market.shared.updates import (
     enter_job,
     get_job_for_update,
@@ -46,6 +46,8 @@ def stop_changed(state: MarketState, event: Event) -> None:
 
     if is_reserved(job):
         hold(state, job)  # the reserved pickup may have moved
+        if job.reservation.next_time != old_job.reservation.next_time:
+            schedule_next_decision(state, job, timestamp_us(job.reservation.next_time))
     elif job.state == lifecycle.SCHEDULED and job.reservation.state != OFFERED:
         state.queue.pop(job.job_id, None)  # the client may have postponed the pickup
         state.learned.arrivals.end(job.job_id, state.time_us, None)

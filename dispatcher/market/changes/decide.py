@@ -22,6 +22,7 @@ from dispatcher.market.changes.jobs import (
     compute_min_delay_us,
     edit_job,
     extend_promise_if_needed,
+    has_same_work,
     limit_prices,
     plan_after_change,
     promise_from_now,
@@ -39,11 +40,12 @@ from dispatcher.market.job_model.stops import (
     get_route_points,
 )
 from dispatcher.market.reservations.decide import build_late_fee, end_reservation_or_offer
+from dispatcher.market.reservations.offers import can_move_reservation, move_reservation
 from dispatcher.market.rounds.offers import build_withdrawal, get_open_offers, record_for_offered_couriers
 from dispatcher.market.rounds.plan_checks import Plan, PlanViolation
 from dispatcher.market.shared.interventions import BY_OPERATOR, get_job_fields, record_intervention
 from dispatcher.market.shared.job_checks import get_client_job, get_held_job, translate_quote_errors
-from dispatcher.market.shared.reservations import is_pinned_to_employee
+from dispatcher.market.shared.reservations import is_pinned_to_employee, is_reserved
 from dispatcher.market.state.changes import (
     ASKED,
     DECLINED,
@@ -89,16 +91,17 @@ def quote_change(state: MarketState, request: pb.QuoteChangeRequest, context: Co
 
     if request.waive_higher_fare and not by_operator:
         raise InvalidField("waive_higher_fare", "can only be set by an operator")
-    if job.change.state == ASKED and by_operator:
+    if job.change.state == ASKED and by_operator and not request.HasField("based_on"):
         draft_outcome(job, WITHDRAWN, BY_OPERATOR, context)
     elif job.change.state == ASKED:
         until = format_time(timestamp_us(job.change.expire_time), state.time_zone)
-        text = f"the courier has until {until} to answer your last change: try again once they have answered"
+        text = f"the courier has until {until} to answer the last change: try again once they have answered"
         raise WrongState("CHANGE_OPEN", text, job_id=job.job_id)
 
     requested_change = build_requested_change(state, job, request, now_us)
     visible_position = disclose_to_client(state, job, position)
     requested_change.by_operator = by_operator
+    requested_change.imported_cells.extend(context.imported_cells)
     with use_request_field_names(job, requested_change.stops, request):
         edit, plan = _check_and_edit(state, job, requested_change, visible_position, now_us)
     new_job = edit.job
@@ -129,6 +132,7 @@ def quote_change(state: MarketState, request: pb.QuoteChangeRequest, context: Co
     change.pickup_moved_metres = route_metres(state, job.courier_id, old_pickup, new_pickup)
     change.needs_answer = _needs_answer(job, edit) and not by_operator
     change.releases_courier = new_job.courier_id != job.courier_id
+    change.ends_reservation = _ends_reservation(state, edit, now_us)
     change.cancellation_fee_minor_units = 0 if by_operator else _compute_fee_amount(state, edit, now_us)
 
     for text, is_delay in _find_obstacles(state, edit, plan, now_us).items():
@@ -152,6 +156,10 @@ def change_job(state: MarketState, request: pb.ChangeJobRequest, context: Contex
         raise WrongState("CHANGE_EXPIRED", "someone else requested this quote: get a new one", job_id=job.job_id)
 
     edit, plan = _rebuild_quoted_edit(state, job, position, now_us)
+    if _ends_reservation(state, edit, now_us) and not change.ends_reservation:
+        text = "the change would now end a courier's reservation: ask for a new price"
+        raise WrongState("CHANGE_EXPIRED", text, job_id=job.job_id)
+
     obstacles = _find_obstacles(state, edit, plan, now_us)
     if change.by_operator and all(obstacles.values()):  # an operator can override delays, but no other obstacle
         _draft_intervention(state, edit, plan, list(obstacles), request, context)
@@ -188,6 +196,14 @@ def change_job(state: MarketState, request: pb.ChangeJobRequest, context: Contex
 def _needs_answer(job: pb.Job, edit: Edit) -> bool:
     """Return whether a client's change needs the courier's consent. Hourly couriers are never asked."""
     return job.state in lifecycle.HELD and not (edit.is_minor or job.paid_by_hour)
+
+
+def _ends_reservation(state: MarketState, edit: Edit, now_us: int) -> bool:
+    """Return whether a change ends a reservation. Hourly couriers always keep theirs."""
+    job = state.jobs[edit.job.job_id]
+    if not is_reserved(job) or edit.is_minor or is_pinned_to_employee(state, job):
+        return False
+    return not (has_same_work(job, edit.job) and can_move_reservation(state, job, edit.job, now_us))
 
 
 def _draft_intervention(
@@ -274,6 +290,10 @@ def _check_and_edit(
     surge = get_applied_surge(change.after) if is_quoted and not keeps_surge else None
     edit = edit_job(state, job, change.stops, visible_position, now_us, surge=surge, attributes=attributes)
     edit = edit._replace(is_minor=edit.is_minor and not change.needs_answer)
+    if change.imported_cells:
+        del edit.job.imported_cells[:]
+        edit.job.imported_cells.extend(change.imported_cells)
+
     changes_route = get_route_points(job) != get_route_points(edit.job)
     if change.by_operator:
         limit_prices(job, edit.job, keeps_fare=change.waive_higher_fare)
@@ -339,7 +359,7 @@ def _build_late_fee(state: MarketState, edit: Edit, now_us: int) -> pb.Postings 
     job = state.jobs[edit.job.job_id]
     if job.state in lifecycle.HELD and edit.job.state not in lifecycle.HELD:
         return build_postponement_fee(state, job, now_us)
-    if edit.is_minor or is_pinned_to_employee(state, job):
+    if not _ends_reservation(state, edit, now_us):
         return None
     return build_late_fee(state, job, pb.ACTOR_CLIENT, pb.FAULT_CLIENT, now_us)
 
@@ -432,8 +452,7 @@ def draft_edit(
 ) -> None:
     """Draft the events that put an edited job and its courier's new plan into effect.
 
-    The job's open offers are withdrawn first. Any reservation also ends, unless the change is minor or the job is
-    reserved by an hourly courier.
+    The job's open offers are withdrawn first, and a reservation ends unless the courier can keep it.
 
     Args:
         state: The market's state.
@@ -447,7 +466,10 @@ def draft_edit(
     job = state.jobs[edit.job.job_id]
     new_job = edit.job
     event = pb.StopChanged(job=lifecycle.without_offer(new_job))
-    if is_pinned_to_employee(state, job):
+    event.keeps_places = [stop.place for stop in get_route(job)] == [stop.place for stop in get_route(new_job)]
+    if is_reserved(job) and not _ends_reservation(state, edit, drafts.now_us):
+        if not (edit.is_minor or is_pinned_to_employee(state, job)):
+            move_reservation(state, job, event.job, drafts.now_us)
         drafts.add(stop_changed=event)
         return
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Literal
 
+from dispatcher.core.concurrent_edits import merge_edit
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.formatting import pluralise
 from dispatcher.core.messages import clear_fields, copy_message
@@ -45,7 +46,12 @@ def build_requested_change(
     """Build a change with the requested stops and attributes. Raise InvalidField if nothing would change."""
     change = pb.JobChange(waive_higher_fare=request.waive_higher_fare)
     if request.HasField("spec"):
-        new_job = _build_requested_job(state, job, request.spec)
+        spec = request.spec
+        if request.HasField("based_on"):
+            edited_spec = _normalise(spec)
+            spec = merge_edit(_normalise(request.based_on), edited_spec, _normalise(to_job_spec(job)))
+            change.keeps_other_changes = _normalise(spec) != edited_spec
+        new_job = _build_requested_job(state, job, spec)
         stops = _build_route_from_spec(state, copy_message(job), new_job)
         if get_attributes(new_job) != get_attributes(job):
             change.attributes.CopyFrom(pb.JobAttributes(**get_attributes(new_job)))
@@ -76,6 +82,11 @@ def build_requested_change(
 
     change.stops.extend(stops)
     return change
+
+
+def _normalise(spec: pb.JobSpec) -> pb.JobSpec:
+    """Return an order as a job would store it, so that equivalent orders are equal."""
+    return to_job_spec(fill_order(pb.Job(goods=spec.goods), spec))
 
 
 def _build_requested_job(state: MarketState, job: pb.Job, spec: pb.JobSpec) -> pb.Job:

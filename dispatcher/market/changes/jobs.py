@@ -218,8 +218,7 @@ def _measure_correction_m(state: MarketState, before: pb.Job, after: pb.Job) -> 
     """Return how far the stops moved in total, or infinity if more than addresses and instructions changed."""
     old_route = get_route(before)
     new_route = get_route(after)
-    is_alike = get_attributes(before, "items", "reference") == get_attributes(after, "items", "reference")
-    if not is_alike or _get_terms(old_route, "place", "details") != _get_terms(new_route, "place", "details"):
+    if not _is_alike(before, after, "place"):
         return inf
 
     # A route can be shorter than the straight line, because the router snaps its endpoints to the nearest streets.
@@ -227,6 +226,19 @@ def _measure_correction_m(state: MarketState, before: pb.Job, after: pb.Job) -> 
         max(measure_distance_m(state, start, end), _measure_leg(state, after, _get_point(start), _get_point(end))[0])
         for start, end in zip(old_route, new_route, strict=True)
     )
+
+
+def has_same_work(before: pb.Job, after: pb.Job) -> bool:
+    """Return whether a change affects only a job's time windows and descriptions, and does not lower its pay."""
+    is_paid_less = after.pay.total.minor_units < before.pay.total.minor_units
+    return not is_paid_less and _is_alike(before, after, "after", "before")
+
+
+def _is_alike(before: pb.Job, after: pb.Job, *without: str) -> bool:
+    """Return whether two versions of a job differ only in their descriptions and the stop fields in ``without``."""
+    if get_attributes(before, "items", "reference") != get_attributes(after, "items", "reference"):
+        return False
+    return _get_terms(get_route(before), "details", *without) == _get_terms(get_route(after), "details", *without)
 
 
 def _get_terms(stops: Iterable[pb.JobStop], *without: str) -> list[tuple[int, dict[str, Any]]]:

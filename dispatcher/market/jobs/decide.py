@@ -106,9 +106,11 @@ def place(state: MarketState, request: pb.PlaceJobRequest, context: Context) -> 
     """
     if request.HasField("spec"):
         # Operators may place stops far from any road, except in imports, where a wrong position would go unnoticed.
-        may_leave_map = context.role == Role.OPERATOR and not context.is_import
+        may_leave_map = context.role == Role.OPERATOR and not context.imported_cells
         job = place_new(state, context.item_id, request.client_id, request.spec, context, may_leave_map=may_leave_map)
-        job.imported = context.is_import
+        if context.imported_cells:
+            job.imported = True
+            job.imported_cells.extend(context.imported_cells)
     else:
         job = _accept_quote(state, request, context)
 

@@ -201,7 +201,7 @@ def refund(state: MarketState, request: pb.InterveneRequest, context: Context) -
 
 @decides(pb.SetClientLimitsRequest)
 def set_client_limits(state: MarketState, request: pb.SetClientLimitsRequest, context: Context) -> str:
-    """Set a client's limits, even before their first job. Omitted limits are kept unless ``reset_limits`` is set."""
+    """Set a client's limits. Omitted limits are kept unless ``reset_limits`` is set."""
     if not request.reset_limits and not request.limits.ListFields():
         raise InvalidField("limits", "must contain at least one limit, unless reset_limits is true")
 

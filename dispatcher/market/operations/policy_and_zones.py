@@ -6,6 +6,7 @@ from typing import Literal
 
 from dispatcher.core.errors import InvalidField, WrongState, ZonesInvalid
 from dispatcher.core.formatting import format_long_duration
+from dispatcher.core.messages import copy_message
 from dispatcher.core.roles import Role
 from dispatcher.core.time_zones import read_zone_rules
 from dispatcher.core.times import SECOND, duration_us, timestamp, timestamp_us
@@ -43,14 +44,20 @@ def set_policy(state: MarketState, request: pb.SetPolicyRequest, context: Contex
         check_policy_zones(request.policy, state.zones)
     check_roads(request.policy, state.roads)
 
-    latest = state.policy if state.policy_history.announced is None else state.policy_history.announced.policy
+    announced = state.policy_history.announced
+    latest = state.policy if announced is None else announced.policy
     if request.HasField("based_on"):
         _check_nothing_undone(request, latest)
     elif context.role == Role.OPERATOR:
         _check_nothing_removed(request.policy, latest)
 
+    if announced is not None and _changes_only_emergency_caps(announced, request):
+        enforce(state, _with_caps(state.policy, request.policy), request.operator_id, context)
+        _announce(request, timestamp_us(announced.effective_time), context)
+        return str(state.policy.version + 1)
+
     # Version 0 means that the market has no policy yet. The first policy does not require notice.
-    is_urgent = not state.policy.version or _differs_in_emergency_caps_alone(state.policy, request.policy)
+    is_urgent = not state.policy.version or _has_same_rules(state.policy, request.policy)
     earliest_us = now_us if is_urgent else now_us + duration_us(state.policy.notice_period)
     effective_us = earliest_us
     if request.HasField("effective_time"):
@@ -66,18 +73,24 @@ def set_policy(state: MarketState, request: pb.SetPolicyRequest, context: Contex
         raise InvalidField("effective_time", text, "NOTICE_TOO_SHORT")
 
     if effective_us > now_us:
-        context.add(
-            policy_announced=pb.PolicyAnnounced(
-                policy=with_defaults(request.policy),
-                operator_id=request.operator_id,
-                effective_time=timestamp(effective_us),
-                file_id=request.file_id,
-            )
-        )
+        _announce(request, effective_us, context)
     else:
+        if announced is not None and request.HasField("based_on"):
+            _announce(request, now_us, context)  # withdraws the pending change, which the author has seen and left out
         enforce(state, request.policy, request.operator_id, context)
         context.events[-1].policy_set.file_id = request.file_id
     return str(state.policy.version + 1)
+
+
+def _announce(request: pb.SetPolicyRequest, effective_us: int, drafts: Drafts) -> None:
+    """Announce a policy, replacing any earlier announcement."""
+    body = pb.PolicyAnnounced(
+        policy=with_defaults(request.policy),
+        operator_id=request.operator_id,
+        effective_time=timestamp(effective_us),
+        file_id=request.file_id,
+    )
+    drafts.add(policy_announced=body)
 
 
 def _check_nothing_undone(request: pb.SetPolicyRequest, latest: pb.Policy) -> None:
@@ -105,13 +118,27 @@ def _check_caps(state: MarketState, policy: pb.Policy, now_us: int) -> None:
                 check_at_most(state, field, timestamp_us(getattr(cap, name)), now_us + within_us, "CAP_TOO_FAR")
 
 
-def _differs_in_emergency_caps_alone(current_policy: pb.Policy, new_policy: pb.Policy) -> bool:
-    """Return whether the policies differ only in their emergency caps, which can be changed without notice."""
-    comparable = with_defaults(new_policy)
+def _has_same_rules(current_policy: pb.Policy, new_policy: pb.Policy) -> bool:
+    """Return whether the policies differ at most in their emergency caps, which can be changed without notice."""
+    comparable = _with_caps(with_defaults(new_policy), current_policy)
     comparable.version = current_policy.version
-    del comparable.surge.emergency_caps[:]
-    comparable.surge.emergency_caps.extend(current_policy.surge.emergency_caps)
     return bool(comparable == current_policy)
+
+
+def _changes_only_emergency_caps(announced: pb.AnnouncedPolicy, request: pb.SetPolicyRequest) -> bool:
+    """Return whether a request keeps an announced policy and its date, but has other emergency caps."""
+    keeps_date = not request.HasField("effective_time") or request.effective_time == announced.effective_time
+    has_other_caps = announced.policy.surge.emergency_caps != request.policy.surge.emergency_caps
+    return keeps_date and has_other_caps and _has_same_rules(announced.policy, request.policy)
+
+
+def _with_caps(policy: pb.Policy, source: pb.Policy) -> pb.Policy:
+    """Return a copy of a policy with the emergency caps of ``source``."""
+    changed = copy_message(policy)
+    if changed.HasField("surge"):
+        del changed.surge.emergency_caps[:]
+        changed.surge.emergency_caps.extend(source.surge.emergency_caps)
+    return changed
 
 
 def enforce(state: MarketState, new_policy: pb.Policy, operator_id: str, drafts: Drafts) -> None:

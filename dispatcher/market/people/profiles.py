@@ -57,10 +57,8 @@ def set_profile(state: MarketState, request: pb.SetProfileRequest, context: Cont
     if old_wage != get_own_wage(profile):
         profile.past_wages.add(hourly_wage=old_wage, until_time=timestamp(context.now_us))
 
-    if request.vehicle.ByteSize():
-        profile.vehicle.CopyFrom(request.vehicle)
-    elif request.HasField("vehicle"):
-        profile.ClearField("vehicle")
+    if request.HasField("vehicle"):
+        _merge_vehicle(profile, request.vehicle)
 
     if request.HasField("capacity"):
         rows = {row.vehicle_type: row for row in (*profile.capacities, request.capacity)}
@@ -78,3 +76,12 @@ def set_profile(state: MarketState, request: pb.SetProfileRequest, context: Cont
     body.profile.CopyFrom(profile)
     body.operator_id = "" if is_own else context.caller_id
     return request.person_id
+
+
+def _merge_vehicle(profile: pb.Profile, update: pb.VehicleDescription) -> None:
+    """Set the fields that ``update`` contains. An empty string clears a field, and an empty update clears them all."""
+    fields = [*profile.vehicle.ListFields(), *update.ListFields()] if update.ListFields() else []
+    profile.ClearField("vehicle")
+    for field, text in dict(fields).items():
+        if text:
+            setattr(profile.vehicle, field.name, text)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dispatcher.core.concurrent_edits import build_edit_conflict
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.formatting import format_choice
 from dispatcher.market.shared.interventions import record_intervention
@@ -30,6 +31,9 @@ def set_client_tariff(state: MarketState, request: pb.SetClientTariffRequest, co
     check_tariff_zones(request.fares, state.zones, "fares")
 
     current_tariff = state.people.client_tariff(client_id)
+    if request.HasField("based_on_version") and request.based_on_version != current_tariff.version:
+        raise build_edit_conflict("the tariff")
+
     kinds = {fare.kind for fare in request.fares}
     earlier_fares = () if request.clear_fares else current_tariff.fares
     replaced = pb.Policy(

@@ -214,6 +214,11 @@ def held_pay(market: Market, courier_id: str, job_id: str = "") -> int:
     return amount
 
 
+def is_blocked(market: Market, client_id: str, courier_id: str) -> bool:
+    """Return whether a client and a courier are blocked from being matched, even under a pseudonym."""
+    return bool(market.state.standing.blocks_between(client_id, courier_id))
+
+
 def blocked_with(market: Market, person_id: str) -> list[str]:
     """Return the couriers and clients that a person is never matched with. Client IDs are masked."""
     state = market.state

@@ -51,12 +51,14 @@ def reservation_offered(state: MarketState, event: Event) -> None:
 def reservation_answered(state: MarketState, event: Event) -> None:
     body = event.reservation_answered
     job = get_job_for_update(state, body.job_id, event)
-    state.offers.for_reservations.pop(body.offer_id)
+    offer = state.offers.for_reservations.pop(body.offer_id)
     state.offers.closed[body.offer_id] = ClosedOffer(body.courier_id, body.outcome, state.time_us, (body.job_id,))
 
     if body.outcome != pb.OFFER_OUTCOME_ACCEPTED:
         if body.outcome != pb.OFFER_OUTCOME_WITHDRAWN:
             exclude_courier(state, body.job_id, body.courier_id)
+        if body.outcome == pb.OFFER_OUTCOME_DECLINED and offer.intervention_decision_id:
+            note_setback(state, body.job_id, body.courier_id, body.reason)  # an operator is counting on this courier
         reopen(state, job)
         return
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 
 import numpy as np
 
-from dispatcher.core.times import SECOND, duration_us, round_us, set_duration, set_time
+from dispatcher.core.times import SECOND, duration_us, round_us, set_duration, set_time, timestamp_us
 from dispatcher.market.job_model.promises import build_trip
 from dispatcher.market.job_model.schedule import Trip, compute_legs_us
 from dispatcher.market.job_model.stops import (
@@ -37,6 +37,8 @@ from matching.solve.candidates import find_eligible_pairs
 
 # A pickup at least this long after the end of a shift belongs to a later shift.
 MIN_REST_US = 8 * 3600 * SECOND
+# A reservation survives changes that move the pickup this far, in total, from the time that the courier agreed to.
+MAX_MOVE_US = 30 * 60 * SECOND
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,6 +122,34 @@ def evaluate_courier(
     return _build_choice(problem, numbers, failed_filters, 0)
 
 
+def can_move_reservation(state: MarketState, job: pb.Job, new_job: pb.Job, now_us: int) -> bool:
+    """Return whether a reserved job's new pickup time is close to the agreed one, and fits the courier's other work."""
+    if abs(due_pickup_us(new_job) - _get_agreed_pickup_us(job)) > MAX_MOVE_US:
+        return False
+
+    courier_id = job.reservation.courier_id
+    if not can_check_ahead(state, new_job, courier_id):
+        return True
+    position_delta = state.position_delta(courier_id, None)
+    choice = evaluate_courier(state.with_jobs(new_job), new_job, courier_id, position_delta, now_us, by_operator=False)
+    return len(choice.candidates) > 0
+
+
+def move_reservation(state: MarketState, job: pb.Job, new_job: pb.Job, now_us: int) -> None:
+    """Adjust the reservation in ``new_job`` to its pickup time. An open confirmation request keeps its deadline."""
+    reservation = new_job.reservation
+    set_time(reservation.agreed_pickup_time, _get_agreed_pickup_us(job))
+    if reservation.state == pb.RESERVATION_STATE_AGREED:
+        ask_us = due_pickup_us(new_job) - duration_us(get_scheduling_policy(state, job).confirm_before)
+        set_time(reservation.next_time, max(now_us, ask_us))
+    elif reservation.state == pb.RESERVATION_STATE_CONFIRMED:
+        set_time(reservation.next_time, now_us)
+
+
+def _get_agreed_pickup_us(job: pb.Job) -> int:
+    return timestamp_us(job.reservation.agreed_pickup_time) or due_pickup_us(job)
+
+
 def _build_choice(problem: Problem, numbers: Ints, failed_filters: Ints, stale_count: int) -> Choice:
     """Return a problem's candidates, along with how many couriers each filter excluded.
 
@@ -152,7 +182,8 @@ def _find_failed_filters(state: MarketState, job: pb.Job, numbers: Ints, busy_id
     for courier_id in state.reserved:
         if index.get(courier_id) not in online_numbers:
             continue
-        if any(jobs_overlap(state, courier_id, job, other) for other in list_reserved_jobs(state, courier_id)):
+        others = (other for other in list_reserved_jobs(state, courier_id) if other.job_id != job.job_id)
+        if any(jobs_overlap(state, courier_id, job, other) for other in others):
             failed_filters[index[courier_id]] = EligibilityFilter.RESERVED
 
     for courier_id in index.keys() & busy_ids:

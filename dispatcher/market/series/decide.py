@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import date, timedelta
 from itertools import takewhile
 
+from dispatcher.core.concurrent_edits import merge_edit
 from dispatcher.core.errors import DispatchError, InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.formatting import format_moment
 from dispatcher.core.ids import derive_id
@@ -73,6 +74,10 @@ def change(state: MarketState, request: pb.ChangeSeriesRequest, context: Context
 
     series.spec.CopyFrom(request.spec)
     series.recurrence.CopyFrom(request.recurrence)
+    if request.HasField("based_on"):
+        series.spec.CopyFrom(merge_edit(request.based_on, request.spec, old_series.spec))
+    if request.HasField("based_on_recurrence"):
+        series.recurrence.CopyFrom(merge_edit(request.based_on_recurrence, request.recurrence, old_series.recurrence))
     series.recurrence.time_zone = series.recurrence.time_zone or old_series.recurrence.time_zone
     agenda = _build_agenda(series, now_us, earliest_us=0, too_early_text="must not be before 1970")
 

@@ -16,7 +16,7 @@ def close_change(change: pb.JobChange, state: pb.JobChangeState.ValueType, reaso
     """Move a change to a final state, dropping its stops, attributes and plan but keeping the old and new terms."""
     change.state = state
     change.reason = reason
-    for name in ("stops", "attributes", "plan"):
+    for name in ("stops", "attributes", "plan", "imported_cells"):
         change.ClearField(name)
 
 

@@ -30,7 +30,7 @@ class Context(Drafts):
         self.live = command.live
         self.past = command.past
         self.conflicts = command.conflicts
-        self.is_import = command.is_import
+        self.imported_cells = command.imported_cells
 
 
 Rule = TypeVar("Rule", bound=Callable[[MarketState, Any, Context], str])

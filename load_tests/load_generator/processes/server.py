@@ -192,8 +192,8 @@ def clean_environment() -> dict[str, str]:
     environment = {
         name: value for name, value in os.environ.items() if name == exempt_name or not name.startswith("GIG_")
     }
-    # Ignore any config file in the working directory, but be as strict as a market from `gig init`.
-    return environment | {"GIG_CONFIG": os.devnull, "GIG_STRICT_APPS": "true"}
+    # Ignore any config file in the working directory.
+    return environment | {"GIG_CONFIG": os.devnull}
 
 
 # --- Temporary servers

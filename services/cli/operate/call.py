@@ -15,7 +15,7 @@ from google.protobuf.descriptor_pb2 import FieldDescriptorProto
 from google.protobuf.message import Message
 
 from dispatcher.core.messages import load_comments
-from dispatcher.core.roles import Role
+from dispatcher.core.roles import APP_ROLES, Role
 from dispatcher.core.validation.json_values import AS_STRINGS
 from dispatcher.core.validation.rules import describe_field_rules
 from services.calls.json_requests import NotJson, parse
@@ -67,7 +67,7 @@ def call(
 
     if method.descriptor.client_streaming:
         fail(f"{name} requires a request stream: call WatchOffers, GoOnline and the other methods instead", USAGE)
-    request = _parse_request(method, sys.stdin.read() if content == "-" else content)
+    request = _parse_request(method, sys.stdin.read() if content == "-" else content, role)
     changes = "request_id" in method.descriptor.input_type.fields_by_name
     with server.client(role, changes=changes, names_options=False) as client:
         if method.descriptor.server_streaming:
@@ -91,11 +91,11 @@ def _find_method(name: str) -> Method:
     fail(f"there is no method {name!r}: {advice}", USAGE)
 
 
-def _parse_request(method: Method, text: str) -> Message:
+def _parse_request(method: Method, text: str, role: Role | None) -> Message:
     """Parse a JSON request. Exit if it is malformed, or if a field is unknown or has the wrong type."""
     request = method.request_class()
     try:
-        violations = [": ".join(violation) for violation in parse(text, request)]
+        violations = [": ".join(violation) for violation in parse(text, request, role in APP_ROLES)]
     except NotJson as error:
         fail(f"the request is not valid JSON ({error}): wrap it in single quotes and double-quote its keys", USAGE)
 

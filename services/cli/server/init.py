@@ -8,7 +8,6 @@ import shlex
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from decimal import Decimal
 from functools import partial
 from importlib import resources
 from importlib.util import find_spec
@@ -21,7 +20,7 @@ from babel.numbers import get_territory_currencies
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import parse_enum_value, value_name
-from dispatcher.core.money import DIGITS, get_currency_digits
+from dispatcher.core.money import DIGITS, format_decimal, get_currency_digits, parse_decimal
 from dispatcher.core.time_zones import find_similar_zone, parse_time_zone
 from dispatcher.core.validation import find_message_violations
 from dispatcher.market.travel.speeds import PROFILES
@@ -262,7 +261,7 @@ def _ask_choices(interview: Interview, folder: Path) -> Choices:
     country, zone_centre = _locate_time_zone(zone)
     local_currency = next(iter(get_territory_currencies(country)), None)
     currency = ask("currency", _parse_currency, local_currency)
-    tax_basis_points = ask("tax", partial(_parse_decimal, digits=2, minimum=0, maximum=10_000), "0")
+    tax_basis_points = ask("tax", partial(parse_decimal, digits=2, minimum=0, maximum=10_000), "0")
 
     kind = ask("kind", _parse_kind, "delivery")
     if kind == "delivery":
@@ -274,7 +273,7 @@ def _ask_choices(interview: Interview, folder: Path) -> Choices:
     vehicles = ask("vehicles", partial(_parse_vehicles, kind), suggested_vehicle)
 
     digits = get_currency_digits(currency)
-    parse_amount = partial(_parse_decimal, digits=digits, minimum=0, maximum=MAX_AMOUNT)
+    parse_amount = partial(parse_decimal, digits=digits, minimum=0, maximum=MAX_AMOUNT)
     parse_positive_amount = partial(parse_amount, minimum=1)
     price = ask("price", parse_amount, SUGGESTED_PRICES.get(currency))
     price_per_km = ask("price_per_km", parse_amount, _suggest_amount(price * KM_SHARE, digits))
@@ -296,8 +295,8 @@ def _ask_choices(interview: Interview, folder: Path) -> Choices:
     typical_net_price = round((price + TYPICAL_KM * price_per_km) / tax_factor)
     if typical_pay > typical_net_price and not is_free:
         warn(
-            f"for a job of {TYPICAL_KM} km, a courier gets {_format_decimal(typical_pay, digits)} {currency}, "
-            f"but a client pays only {_format_decimal(typical_net_price, digits)} before tax. "
+            f"for a job of {TYPICAL_KM} km, a courier gets {format_decimal(typical_pay, digits)} {currency}, "
+            f"but a client pays only {format_decimal(typical_net_price, digits)} before tax. "
             "If that is a mistake, run the command again with --force"
         )
 
@@ -332,7 +331,7 @@ def _ask_choices(interview: Interview, folder: Path) -> Choices:
 
 def _suggest_amount(minor_units: float, digits: int) -> str:
     """Round an amount to two significant figures, and format it with ``digits`` decimals."""
-    return _format_decimal(int(float(f"{minor_units:.2g}")), digits)
+    return format_decimal(int(float(f"{minor_units:.2g}")), digits)
 
 
 def _find_local_zone() -> str | None:
@@ -414,25 +413,6 @@ def _parse_vehicles(kind: Kind, text: str) -> list[pb.VehicleType.ValueType]:
     if not names or names.keys() - by_name:
         raise ValueError(f"must be one or more of {', '.join(by_name)}")
     return [by_name[name] for name in names]
-
-
-def _parse_decimal(text: str, digits: int, minimum: int, maximum: int) -> int:
-    """Parse a decimal number into an integer scaled by 10**digits: with 2 digits, "6.50" and "6,50" give 650."""
-    decimals = f"([.,][0-9]{{1,{digits}}})?" if digits else ""
-    if re.fullmatch(f"[0-9]{{1,12}}{decimals}", text):
-        number = int(Decimal(text.replace(",", ".")).scaleb(digits))
-        if minimum <= number <= maximum:
-            return number
-
-    max_decimals = f"at most {digits}" if digits else "no"
-    raise ValueError(
-        f"must be a number from {_format_decimal(minimum, digits)} to {_format_decimal(maximum, digits)}, "
-        f"with {max_decimals} decimals and no thousands separator"
-    )
-
-
-def _format_decimal(number: int, digits: int) -> str:
-    return f"{Decimal(number).scaleb(-digits):f}"
 
 
 def _parse_centre(text: str) -> str:

@@ -83,9 +83,6 @@ policy = "{policy}"
 # `gig serve` prints a sign-in link for this ID until the first operator signs in.
 first_operator = "operator"
 
-# Reject app requests with misspelt or misplaced JSON fields.
-strict_apps = true
-
 {map}
 
 # Flag jobs that have waited this long for a courier.

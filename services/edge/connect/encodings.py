@@ -12,7 +12,7 @@ from google.protobuf.message import Message
 
 from services.calls import errors
 from services.calls.caller import MARKET, ROLE
-from services.calls.json_requests import NotJson, OnUnknown, parse
+from services.calls.json_requests import NotJson, parse
 from services.edge.admit import ACCEPT_LANGUAGE, TRACEPARENT, InvalidRequest, Origin, Reader, read_binary
 from services.edge.http.requests import HttpRefusal, get_requested_market
 
@@ -35,11 +35,11 @@ class Encoding:
     write: Callable[[type[Message], bytes], bytes]
 
 
-def _read_json(message_class: type[Message], data: bytes, on_unknown: OnUnknown) -> Message:
+def _read_json(message_class: type[Message], data: bytes, is_from_app: bool) -> Message:
     """Decode a JSON request. Raises InvalidRequest, listing the fields that are unknown or have the wrong type."""
     message = message_class()
     try:
-        violations = parse(data.decode("utf-8-sig"), message, on_unknown)
+        violations = parse(data.decode("utf-8-sig"), message, is_from_app)
     except (NotJson, UnicodeDecodeError) as error:
         reason = str(error).encode("ascii", "backslashreplace").decode("ascii")[:MAX_REASON_LENGTH]
         text = f"the body is not JSON for {message.DESCRIPTOR.full_name}: {reason}"

@@ -82,7 +82,7 @@ class Trackers:
 
 
 def read(
-    query: dict[str, str], _kind: type[Message], body: bytes, _on_unknown: object = None
+    query: dict[str, str], _kind: type[Message], body: bytes, _is_from_app: bool = True
 ) -> pb.ReportLocationsRequest:
     """Parse a fix and its accuracy from a query string, form or JSON, ignoring other values. Raises InvalidField."""
     try:

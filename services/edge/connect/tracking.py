@@ -31,7 +31,7 @@ async def track(router: Router, request: web.Request) -> web.Response:
     """Serve POST /track/job. The market verifies the link's secret."""
     encoding = choose_encoding(request, UNARY)
     body = await read_body(request, MAX_BODY_BYTES)
-    message: Any = encoding.read(pb.TrackingRequest, body, lambda _unknown_field: None)
+    message: Any = encoding.read(pb.TrackingRequest, body, True)
     if (status := validate_to_status(message)) is not None:
         raise InvalidRequest(status)
 

@@ -164,6 +164,11 @@ def _finish_job_for_vendor(job: pb.Job, recipient: Recipient) -> None:
     job.CopyFrom(privacy.copy_job_for_vendor(job))
 
 
+def _mark_offered_pin(pin: pb.SeriesPin, recipient: Recipient) -> None:
+    if recipient.market is not None:
+        pin.needs_answer = not (pin.agreed or queries.is_paid_by_hour(recipient.market, pin.courier_id))
+
+
 _FOR_ANY_ROLE: dict[type[Any], Action] = {pb.Money: _add_digits, pb.Job: _finish_job}
 # An event count, or the gap between two sequence numbers, could reveal whether the market has made an offer.
 _WITHOUT_COUNTS: dict[type[Any], Action] = {
@@ -181,7 +186,7 @@ _BY_ROLE: Mapping[Role, dict[type[Any], Action]] = {
         pb.JobChange: lambda change, _: privacy.redact_change_for_client(change),
         **_WITHOUT_COUNTS,
     },
-    Role.OPERATOR: {pb.Job: _finish_job_for_operator},
+    Role.OPERATOR: {pb.Job: _finish_job_for_operator, pb.SeriesPin: _mark_offered_pin},
     Role.VENDOR: {pb.Job: _finish_job_for_vendor, **_WITHOUT_COUNTS},
     Role.COURIER: {
         pb.Job: _finish_job_for_courier,

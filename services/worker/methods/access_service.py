@@ -23,6 +23,7 @@ from services.worker.host import devices
 from services.worker.host.idempotency import build_request_key
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.host.sign_outs import wall_us
+from services.worker.methods.named_people import check_named_people
 from services.worker.methods.writes import random_id
 
 # How long an invitation link is valid if the request does not specify a lifetime.
@@ -114,7 +115,9 @@ class AccessService:
     async def sign_out(self, call: Call[pb.SignOutRequest]) -> pb.SignOutResponse:
         request = call.request
         operator_id = call.request.operator_id if call.caller.role == Role.OPERATOR else ""
-        if not operator_id:
+        if operator_id:
+            await check_named_people(self._runtime, request)
+        else:
             call.authorize(request.person_id)
             await self._runtime.read(lambda market: _check_own_key(market, call))
 

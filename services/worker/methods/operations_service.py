@@ -6,6 +6,8 @@ from google.protobuf.message import Message
 
 from dispatcher.core.ids import pack
 from dispatcher.core.times import timestamp_us
+from dispatcher.explain.itineraries import describe_clashes
+from dispatcher.explain.narrator import Narrator
 from dispatcher.languages.reasons import write_sentences
 from dispatcher.market import Market, queries
 from dispatcher.pricing.tariffs import Shipment, build_surcharge_lines, fill_price, to_rates
@@ -15,7 +17,7 @@ from services.worker.host.market_runtime import MarketRuntime
 from services.worker.methods.interventions import intervene_in_each
 from services.worker.methods.language import load_language
 from services.worker.methods.page_tokens import TimeKey, page_by_time
-from services.worker.methods.writes import write
+from services.worker.methods.writes import build_command, write
 
 
 class OperationsService:
@@ -66,6 +68,22 @@ class OperationsService:
         return await self._runtime.read(
             lambda market: pb.GetClientLimitsResponse(status=queries.client_limit_status(market, client_id))
         )
+
+    async def pin_series(self, call: Call[pb.PinSeriesRequest]) -> pb.PinSeriesResponse:
+        request = call.request
+        runtime = self._runtime
+        courier_id = request.assignment.courier_id
+        language = await load_language(call)
+        if not request.preview:
+            await runtime.submit(build_command(runtime, call), lambda _market: None)
+        if not courier_id:
+            return pb.PinSeriesResponse()
+
+        def view(market: Market) -> pb.PinSeriesResponse:
+            clashes = queries.series_clashes(market, request.series_id, courier_id, runtime.clock.now())
+            return pb.PinSeriesResponse(warnings=describe_clashes(clashes, Narrator(market, language)))
+
+        return await runtime.read_with_routes(view)
 
     async def intervene(self, call: Call[pb.InterveneRequest]) -> pb.InterveneResponse:
         return await intervene_in_each(self._runtime, call)

@@ -102,9 +102,11 @@ class OversightService:
         """Compare a proposed policy with the one in force. Raise PolicyError if the proposal is invalid."""
         request = call.request
         current = queries.policy(self._runtime.market)
+        announced = queries.announced_policy(self._runtime.market)
+        latest = current if announced is None else announced.policy
 
         def compare() -> pb.ComparePolicyResponse:
-            base = policy.preset(request.preset) if request.preset else current
+            base = policy.preset(request.preset) if request.preset else latest
             after = policy.apply_changes(base, request.changes) if request.changes.strip() else base
             rows = _list_differences(current, after)
             return pb.ComparePolicyResponse(policy=after, differences=rows, presets=policy.operator_presets())

@@ -23,6 +23,7 @@ from gig.v1 import pb
 from services.calls.call import Call, M
 from services.worker.host.idempotency import build_request_key
 from services.worker.host.market_runtime import MarketRuntime
+from services.worker.methods.named_people import check_named_people
 
 
 class Lookup(NamedTuple):
@@ -107,6 +108,7 @@ async def write(response_class: type[M], runtime: MarketRuntime, call: Call[Any]
     Raises:
         DispatchError: The market rejected the request or is unavailable.
     """
+    await check_named_people(runtime, call.request)
     command = build_command(runtime, call)
 
     def build_response(market: Market) -> tuple[M, str]:

@@ -112,6 +112,17 @@ def _change_answered(body: pb.ChangeAnswered) -> CourierMessage:
     return body.change.courier_id, Message(change=body.change)
 
 
+def _stop_changed(body: pb.StopChanged) -> CourierMessage:
+    """Build a notice if a reserved job has changed. A job in progress is sent to its courier anyway."""
+    job = body.job
+    if job.state != pb.JOB_STATE_SCHEDULED or not job.reservation.HasField("agree_time"):
+        return None
+
+    text = f"Job {job.job_id}, which you have reserved, has changed. Check its times and stops."
+    notice = pb.Notice(text=text, job_id=job.job_id, kind=pb.NOTICE_KIND_JOB_CHANGED)
+    return job.reservation.courier_id, Message(notice=notice)
+
+
 def _job_released(body: pb.JobReleased) -> CourierMessage:
     """Build a notice if the job was unassigned because the vehicle had no room for it."""
     if not body.no_room:
@@ -197,6 +208,7 @@ _MESSAGES: dict[str, Callable[..., CourierMessage]] = require_exhaustive(
         "reservation_ended": _reservation_ended,
         "change_accepted": _change_accepted,
         "change_answered": _change_answered,
+        "stop_changed": _stop_changed,
         "job_released": _job_released,
         "job_failed": _job_failed,
         "work_reported_late": _reported_late,

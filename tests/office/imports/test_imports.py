@@ -12,10 +12,11 @@ import pytest
 from typer.testing import CliRunner
 
 from dispatcher import policy
+from dispatcher.core.commands import Command
 from dispatcher.core.redaction.fields import remove_texts
 from dispatcher.core.redaction.people import Erased
 from dispatcher.market import queries
-from dispatcher.market.job_model.orders import fill_order
+from dispatcher.market.job_model.orders import fill_order, to_job_spec
 from dispatcher.market.job_model.stops import get_order_fields
 from gig.client import AsyncOperatorClient
 from gig.client.messages import to_place
@@ -281,6 +282,8 @@ async def test_the_limit_of_open_jobs_holds_across_pages_and_a_preview_foresees_
     limits = pb.SetClientLimitsRequest(
         request_id=shop, operator_id="olu", client_id=shop, reason="Small", limits={"open_jobs": 51}
     )
+    profile = Command(pb.SetProfileRequest(person_id=shop))
+    await market.host.runtime.submit(profile, lambda _market: None)
     await market.operations.SetClientLimits(limits)
     content = as_csv([HEADER, *[["", "42.51, 1.5", SHOP]] * 52])
     assert statuses(await send(market, shop, content, preview=True)) == [NEW] * 51 + [ERROR]
@@ -396,3 +399,62 @@ async def test_the_commands_reject_a_clients_name_instead_of_billing_a_new_accou
 async def test_a_parcel_that_travels_as_express_is_no_difference(market, shop) -> None:
     content = as_csv([["Reference", "Address", "Pickup", "Goods"], ["A", HOUSE, SHOP, "parcel"]])
     assert statuses(await send(market, shop, content) + await send(market, shop, content)) == [PLACED, ALREADY]
+
+
+# --- Importing a file again
+
+ROW = {"Reference": "A", "Address": "Carrer Major 5", "Pickup": SHOP, "Notes": "dog", "Cash": "4.50", "Parcels": "2"}
+
+
+def file_with(**cells: str) -> bytes:
+    row = ROW | cells
+    return as_csv([list(row), list(row.values())])
+
+
+async def import_with_choice(market: HandMarket, shop: str, content: bytes, **more: object) -> pb.ImportedRow:
+    (unclear,) = await send(market, shop, content, preview=True)
+    choice = pb.PlaceChoice(row=2, dropoff={"position": unclear.error.candidates[1].position, "label": "The mill"})
+    (row,) = await send(market, shop, content, choices=[choice], **more)
+    return row
+
+
+async def test_a_chosen_address_is_no_difference_whether_the_job_is_open_or_has_ended(market, shop) -> None:
+    first = await import_with_choice(market, shop, file_with())
+    assert statuses(await send(market, shop, file_with(Cash="4,5"), apply_changes=True)) == [ALREADY]
+
+    await market.jobs.CancelJob(pb.CancelJobRequest(request_id=shop, client_id=shop, job_id=first.job_id))
+    (row,) = await send(market, shop, file_with())
+    assert (row.status, row.job_state) == (ALREADY, pb.JOB_STATE_CANCELLED)
+
+
+@pytest.mark.parametrize(("heading", "text", "key"), [("Notes", "cat", "notes"), ("Cash", "5", "cash")])
+async def test_only_the_changed_cell_is_applied_and_can_be_changed_back(market, shop, heading, text, key) -> None:
+    job_id = (await import_with_choice(market, shop, file_with())).job_id
+    by_hand = to_job_spec(queries.job(market.host.runtime.market, job_id))
+    by_hand.load.parcels = 3
+    about = {"request_id": shop, "client_id": shop, "job_id": job_id}
+    quoted = await market.jobs.QuoteChange(pb.QuoteChangeRequest(**about, spec=by_hand))
+    await market.jobs.ChangeJob(pb.ChangeJobRequest(**about, change_id=quoted.change.change_id))
+
+    for content in (file_with(**{heading: text}), file_with()):
+        (row,) = await send(market, shop, content, apply_changes=True)
+        assert (row.status, [difference.field for difference in row.differences]) == (CHANGED, [key])
+        assert statuses(await send(market, shop, content, apply_changes=True)) == [ALREADY]
+    assert to_job_spec(queries.job(market.host.runtime.market, job_id)) == by_hand
+
+
+async def test_a_row_with_the_reference_of_a_hand_entered_order_is_not_placed_again(market, shop) -> None:
+    order = pb.JobSpec(kind=pb.JOB_KIND_DELIVERY, reference="07", pickup=to_place((42.5, 1.5)), dropoff=to_place(HOUSE))
+    job = (await market.jobs.PlaceJob(pb.PlaceJobRequest(request_id=shop, client_id=shop, spec=order))).job
+    content = as_csv([HEADER, ["7", HOUSE, SHOP, "123 456"], ["8", HOUSE, SHOP]])
+
+    same, other = await send(market, shop, content)
+    assert (same.status, same.job_id, same.was_edited, other.status) == (DIFFERS, job.job_id, True, PLACED)
+
+    await market.jobs.CancelJob(pb.CancelJobRequest(request_id=shop, client_id=shop, job_id=job.job_id))
+    assert statuses(await send(market, shop, content)) == [ALREADY, ALREADY]
+
+
+async def test_a_row_with_a_longitude_of_0_is_an_error(market, shop) -> None:
+    (row,) = await send(market, shop, as_csv([["Latitude", "Longitude", "Pickup"], ["42.5", "0", SHOP]]))
+    assert (row.status, row.error.column) == (ERROR, "longitude")

@@ -83,6 +83,7 @@ def test_wrong_input_is_explained_before_any_call(arguments: list[str], advice: 
 
 
 async def test_a_change_gets_a_request_id_and_the_id_of_its_author(call: Caller) -> None:
+    await call("PeopleService/SetProfile", '{"person_id": "ann"}')
     for limit in (5, 6):
         request = {"client_id": "ann", "reason": "has a contract", "limits": {"openJobs": limit}}
         changed = await call("OperationsService/SetClientLimits", "-", stdin=json.dumps(request))

@@ -83,7 +83,7 @@ class Site:
 @asynccontextmanager
 async def serving(pool, postgres, folder, market_id: str = "") -> AsyncIterator[Site]:
     async with hand_market(pool, postgres, folder, policy.load("plain"), market_id) as market:
-        settings = Settings(data_dir=folder, grpc_address="127.0.0.1:0", http_address="127.0.0.1:0", strict_apps=True)
+        settings = Settings(data_dir=folder, grpc_address="127.0.0.1:0", http_address="127.0.0.1:0")
         bus = MemoryBus()
         await bus.serve(build_directory_entry(market.host), market.worker)
         edge = Edge(settings, load_edge_config(settings), bus, Registry())

@@ -1,28 +1,29 @@
-"""Every JSON field is used or rejected. Only apps on a lenient server may send unknown fields, which are logged."""
+"""Every JSON field is used or rejected, and no value is guessed."""
 
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
 
 import pytest
-from google.protobuf.descriptor import Descriptor
+from google.protobuf.descriptor import Descriptor, FieldDescriptor
+from google.protobuf.json_format import ParseDict
 from prometheus_client import CollectorRegistry
 
 from dispatcher.core.errors import NotAllowed
 from dispatcher.core.roles import Role
+from dispatcher.core.validation import find_missing_coordinates
+from dispatcher.core.validation.json_values import RANGES
+from gig.v1 import pb
 from services.calls.caller import Caller
 from services.calls.json_requests import parse
 from services.calls.methods import METHOD_TABLE, Method
-from services.edge import admit
 from services.edge.admit import AdmissionControl, InvalidRequest, Origin
 from services.edge.connect.encodings import UNARY
 from services.edge.limits.limits import Limits, Quotas
-
-UNKNOWN = {"future": {"kind": ["NEW", 1, None]}, "[an.extension]": 1, "\udfff": "text", "": None}
-APPS = (Role.CLIENT, Role.COURIER, Role.VENDOR)
-ALWAYS_STRICT = ("JobService/ImportJobs", "TransparencyService/EraseMyData")
+from tests.support.kit import spec
 
 
 def nested(descriptor: Descriptor, extra: dict[str, Any]) -> dict[str, Any]:
@@ -38,9 +39,9 @@ def nested(descriptor: Descriptor, extra: dict[str, Any]) -> dict[str, Any]:
     return content
 
 
-def server(*, strict_apps: bool) -> AdmissionControl:
+def server() -> AdmissionControl:
     limits = Limits(Quotas(calls_per_second=100_000), CollectorRegistry())
-    return AdmissionControl(None, limits, strict_apps=strict_apps)
+    return AdmissionControl(None, limits)
 
 
 def find_error(admission: AdmissionControl, method: Method, content: dict, *roles: Role, chosen: str = "") -> str:
@@ -55,34 +56,64 @@ def find_error(admission: AdmissionControl, method: Method, content: dict, *role
     return ""
 
 
-@pytest.mark.parametrize("strict_apps", [False, True])
-def test_every_method_rejects_an_unknown_field_except_from_apps_on_a_lenient_server(strict_apps: bool) -> None:
-    admission = server(strict_apps=strict_apps)
-    for path, method in METHOD_TABLE.items():
-        if method.descriptor.client_streaming:  # only available over gRPC
-            continue
+UNARY_METHODS = [method for method in METHOD_TABLE.values() if not method.descriptor.client_streaming]
+NUMBERS = {FieldDescriptor.CPPTYPE_DOUBLE, FieldDescriptor.CPPTYPE_FLOAT, *RANGES}
+
+
+def leaves(descriptor: Descriptor, wrap=lambda content: content) -> Iterator[tuple[FieldDescriptor, Any]]:
+    """Yield each field at any depth, with a function that puts a value there in an otherwise empty request."""
+    for field in descriptor.fields:
+
+        def put(value, field=field):
+            return wrap({field.json_name: value})
+
+        yield field, put
+        kind = field.message_type
+        if kind is not None and kind.file.package == "gig.v1" and kind.name != "Policy":
+            yield from leaves(kind, (lambda value, put=put: put([value])) if field.is_repeated else put)
+
+
+def test_every_method_rejects_an_unknown_field_from_every_role() -> None:
+    admission = server()
+    for method in UNARY_METHODS:
         for role in method.access.roles:
-            is_lenient = not strict_apps and role in APPS and path not in ALWAYS_STRICT
-            error = find_error(admission, method, {"dryRun": True}, role)
-            assert ("dryRun: is not a field" in error) != is_lenient, (path, role)
+            assert "dryRun: is not a field" in find_error(admission, method, {"dryRun": True}, role), method.path
 
 
 def test_no_request_has_a_place_where_an_unknown_field_goes_unnoticed() -> None:
     for path, method in METHOD_TABLE.items():
         text = json.dumps(nested(method.descriptor.input_type, {"future": 1}))
-        ignored: list[str] = []
         assert len(parse(text, method.request_class())) == min(text.count('"future"'), 100), path
-        assert parse(text, method.request_class(), ignored.append) == []
-        assert len(ignored) == text.count('"future"'), path
 
 
-def test_ignored_fields_leave_no_trace_in_any_request() -> None:
-    for path, method in METHOD_TABLE.items():
-        plain = method.request_class()
-        extended = method.request_class()
-        assert parse(json.dumps(nested(method.descriptor.input_type, {})), plain) == [], path
-        assert parse(json.dumps(nested(method.descriptor.input_type, UNKNOWN)), extended, lambda _path: None) == []
-        assert extended.SerializeToString() == plain.SerializeToString(), path
+def test_null_is_rejected_for_every_number_and_for_every_field_from_staff() -> None:
+    for method in UNARY_METHODS:
+        for field, put in leaves(method.descriptor.input_type):
+            text = json.dumps(put(None))
+            is_number = field.cpp_type in NUMBERS and not field.is_repeated
+            assert parse(text, method.request_class(), is_from_app=False), (method.path, text)
+            assert bool(parse(text, method.request_class(), is_from_app=True)) == is_number, (method.path, text)
+
+
+@pytest.mark.parametrize("position", [{}, {"latitude": 42.5}, {"latitude": 0, "longitude": 1.5}])
+def test_every_position_in_every_request_needs_both_coordinates(position: dict) -> None:
+    for method in UNARY_METHODS:
+        for field, put in leaves(method.descriptor.input_type):
+            if field.message_type is pb.Position.DESCRIPTOR and "basedOn" not in put(position):
+                request = ParseDict(put(position), method.request_class())
+                assert any(find_missing_coordinates(request)), (method.path, request)
+
+    online = {"profile": {"vehicleType": "VEHICLE_TYPE_CAR"}, "position": position}
+    content = {"requestId": "once", "online": online}
+    assert "must not be exactly 0" in find_error(
+        server(), METHOD_TABLE["CourierService/GoOnline"], content, Role.COURIER
+    )
+
+
+def test_an_edit_may_repeat_a_stored_position_on_the_prime_meridian() -> None:
+    stored = spec(pickup=(51.48, 0.0))
+    assert not any(find_missing_coordinates(pb.QuoteChangeRequest(spec=stored, based_on=stored)))
+    assert any(find_missing_coordinates(pb.QuoteChangeRequest(spec=spec(pickup=(51.5, 0.0)), based_on=stored)))
 
 
 @pytest.mark.parametrize("name", ["requestId", "request_id"])
@@ -91,33 +122,21 @@ def test_every_method_accepts_a_request_id(name: str) -> None:
         assert parse(json.dumps({name: "once"}), method.request_class()) == [], path
 
 
-def test_an_operator_who_also_drives_keeps_using_an_old_app() -> None:
-    admission = server(strict_apps=False)
-
+def test_an_operator_who_also_drives_may_send_null_only_as_a_courier() -> None:
     def is_rejected(path: str, chosen: str = "") -> bool:
-        error = find_error(admission, METHOD_TABLE[path], {"battery": 80}, Role.OPERATOR, Role.COURIER, chosen=chosen)
-        return "battery" in error
+        error = find_error(
+            server(), METHOD_TABLE[path], {"requestId": None}, Role.OPERATOR, Role.COURIER, chosen=chosen
+        )
+        return "must not be null" in error
 
     assert not is_rejected("CourierService/ReportProgress")
     assert not is_rejected("PeopleService/SetProfile", "courier")
     assert is_rejected("PeopleService/SetProfile")
 
 
-def test_ignored_fields_are_logged_once_each_and_at_a_limited_rate(caplog, monkeypatch) -> None:
-    admission = server(strict_apps=False)
-    for now_s, name in [(1, "colour"), (2, "size"), (20, "colour"), (21, "size\n"), (22, "weight")]:
-        monkeypatch.setattr(admit, "monotonic", lambda now_s=now_s: now_s)
-        find_error(admission, METHOD_TABLE["JobService/PlaceJob"], {"spec": {name: "secret"}}, Role.CLIENT)
-
-    assert [message.partition(". Fix")[0] for message in caplog.messages] == [
-        "JobService/PlaceJob: ignored the unknown JSON fields ['spec.colour']",
-        r"JobService/PlaceJob: ignored the unknown JSON fields ['spec.size\n']",
-    ]
-
-
-def test_an_unknown_value_of_an_enum_is_rejected_even_by_a_lenient_server() -> None:
-    content = {"future": 1, "spec": {"proof": "PROOF_KIND_FOTO"}}
-    error = find_error(server(strict_apps=False), METHOD_TABLE["JobService/PlaceJob"], content, Role.CLIENT)
+def test_an_unknown_value_of_an_enum_is_rejected() -> None:
+    content = {"spec": {"proof": "PROOF_KIND_FOTO"}}
+    error = find_error(server(), METHOD_TABLE["JobService/PlaceJob"], content, Role.CLIENT)
     assert "spec.proof: must be one of" in error
     assert "PROOF_KIND_PHOTO" in error
 
@@ -126,14 +145,16 @@ def test_an_unknown_value_of_an_enum_is_rejected_even_by_a_lenient_server() -> N
     ("path", "content", "advice"),
     [
         ("OversightService/SetPolicy", {"policy": {"matching": {"max_reech": "1s"}}}, "did you mean max_reach?"),
-        ("OversightService/SetZones", {"ValidateOnly": True}, "did you mean validate_only?"),
+        ("OversightService/SetZones", {"ValidateOnly": True}, "did you mean validateOnly?"),
         ("OperationsService/Intervene", {"preveiw": True}, "did you mean preview?"),
-        ("OperationsService/Intervene", {"selection": {"curierId": "bo"}}, "did you mean courier_id?"),
+        ("OperationsService/Intervene", {"selection": {"curierId": "bo"}}, "did you mean courierId?"),
         ("OperationsService/Intervene", {"amount": 350}, "did you mean refund_minor_units?"),
+        ("OperationsService/Intervene", {"jobIds": [], "amount": 350}, "did you mean refundMinorUnits?"),
+        ("OperationsService/Intervene", {"jobIds": [], "curier_ids": []}, "did you mean courier_ids?"),
         ("OperationsService/SettleAccount", {"amount": 350}, "did you mean minor_units?"),
-        ("JobService/PlaceJob", {"pickupAfter": "2030-01-01T00:00:00Z"}, "did you mean spec.pickup_after?"),
+        ("JobService/PlaceJob", {"pickupAfter": "2030-01-01T00:00:00Z"}, "did you mean spec.pickupAfter?"),
         ("JobService/PlaceJob", {"spec": {"pickup": {"position": {"lng": 1}}}}, "which has latitude, longitude"),
-        ("TransparencyService/EraseMyData", {"dryRun": True}, "which has request_id, person_id"),
+        ("TransparencyService/EraseMyData", {"dryRun": True}, "which has requestId, personId"),
     ],
 )
 def test_the_error_points_to_the_right_field(path: str, content: dict, advice: str) -> None:

@@ -141,3 +141,10 @@ def test_every_command_begins_with_the_variables_that_it_ignores(monkeypatch: py
         "gig: the environment variable GIG_CLOCK_SPED is ignored: there is no such setting; did you mean"
         " GIG_CLOCK_SPEED?\n"
     )
+
+
+@pytest.mark.parametrize("value", ["true", "false"])
+def test_a_settings_file_from_before_all_requests_were_strict_still_opens(tmp_path: Path, value: str) -> None:
+    file = tmp_path / "gig.toml"
+    file.write_text(f'market = "town"\nstrict_apps = {value}\n', "utf-8")
+    assert resolve({}, file).market == ("town",)

@@ -5,10 +5,11 @@ from __future__ import annotations
 import pytest
 from google.protobuf.message import Message
 
+from dispatcher.core.commands import Command
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import DAY_US, timestamp
 from dispatcher.market import queries
-from gig.client import InvalidRequest
+from gig.client import CallError, InvalidRequest, NotFound
 from gig.v1 import pb
 from tests.support.coop import OLU, Coop
 from tests.support.zones import collection, square
@@ -34,6 +35,7 @@ async def test_a_request_that_would_destroy_something_by_omission_is_rejected(co
         "selection.text": cancelling(text=""),
     }
     async with coop() as here:
+        await here.olu.call(pb.SetProfileRequest(person_id="shop"))
         for field, request in requests.items():
             with pytest.raises(InvalidRequest, match=field):
                 await here.olu.call(request)
@@ -90,6 +92,7 @@ async def test_an_admission_keeps_omitted_documents_and_expiry_dates(coop) -> No
 async def test_a_tariff_for_one_kind_of_job_keeps_the_other(coop) -> None:
     ride, delivery = (pb.Tariff(kind=f"JOB_KIND_{kind}", base=400) for kind in ("RIDE", "DELIVERY"))
     async with coop() as here:
+        await here.olu.call(pb.SetProfileRequest(person_id="shop"))
         for fares, clear, expected in [([ride], False, [ride]), ([delivery], False, [ride, delivery]), ([], True, [])]:
             request = pb.SetClientTariffRequest(client_id="shop", fares=fares, clear_fares=clear, **OLU)
             assert list((await here.olu.call(request)).tariff.fares) == expected
@@ -97,6 +100,7 @@ async def test_a_tariff_for_one_kind_of_job_keeps_the_other(coop) -> None:
 
 async def test_a_clients_tariff_loses_no_rate_by_omission(coop) -> None:
     async with coop() as here:
+        await here.olu.call(pb.SetProfileRequest(person_id="shop"))
         request = pb.SetClientTariffRequest(client_id="shop", **OLU)
         request.fares.add(kind="JOB_KIND_RIDE", base=400, per_km=100)
         await here.olu.call(copy_message(request))
@@ -155,3 +159,54 @@ async def test_a_corrected_shift_keeps_its_breaks(coop) -> None:
             (row,) = (await here.olu.call(pb.GetTimesheetRequest(courier_id="bo"))).rows
             assert row.shift.gross_minor_units == gross
             shift_id = row.shift.shift_id
+
+
+async def test_a_vehicle_is_merged_field_by_field(coop) -> None:
+    async with coop() as here:
+        for update, expected in [
+            ({"plate": "A1234", "colour": "red"}, {"plate": "A1234", "colour": "red"}),
+            ({"colour": "blue"}, {"plate": "A1234", "colour": "blue"}),
+            ({"plate": ""}, {"colour": "blue"}),
+            ({}, {}),
+        ]:
+            profile = (await here.olu.call(pb.SetProfileRequest(person_id="bo", vehicle=update))).profile
+            assert profile.vehicle == pb.VehicleDescription(**expected)
+
+
+def requests_about(person_id: str) -> list[Message]:
+    return [
+        pb.SignOutRequest(person_id=person_id, all_devices=True),
+        pb.SetBlockRequest(client_id=person_id, courier_id="bo", blocked=True, **OLU),
+        pb.SetClientTariffRequest(client_id=person_id, clear_fares=True, **OLU),
+        pb.SetClientLimitsRequest(client_id=person_id, limits={"series": 9}, **OLU),
+    ]
+
+
+async def test_staff_can_act_only_on_people_whom_the_market_has_seen(coop) -> None:
+    async with coop() as here:
+        await here.serve("shop")
+        await here.olu.call(pb.SetProfileRequest(person_id="new-shop", display_name="New"))
+        for request in requests_about("shopp"):
+            with pytest.raises(NotFound, match="never seen 'shopp'"):
+                await here.olu.call(request)
+        for request in (*requests_about("shop"), *requests_about("new-shop")):
+            await here.olu.call(request)
+
+        # Ola is in no table and has no session, but is the author of an event.
+        await here.do(
+            Command(pb.SetClientLimitsRequest(**OLU | {"operator_id": "ola"}, client_id="shop", reset_limits=True))
+        )
+        await here.olu.call(pb.SignOutRequest(person_id="ola", all_devices=True))
+
+
+async def test_a_tariff_is_not_saved_over_a_newer_one(coop) -> None:
+    async with coop() as here:
+        await here.olu.call(pb.SetProfileRequest(person_id="shop"))
+        first, second = (
+            pb.SetClientTariffRequest(client_id="shop", fares=[{"kind": "JOB_KIND_RIDE", "base": base}], **OLU)
+            for base in (400, 500)
+        )
+        second.based_on_version = 0
+        await here.olu.call(first)
+        with pytest.raises(CallError, match="has changed since"):
+            await here.olu.call(second)

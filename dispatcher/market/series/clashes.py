@@ -1,0 +1,57 @@
+"""Find the upcoming pickups that a courier could not make if a series were pinned to them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from itertools import product
+
+from dispatcher.core.errors import DispatchError
+from dispatcher.core.messages import copy_message
+from dispatcher.core.times import DAY_US, timestamp_us
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import FIRST, due_pickup_us
+from dispatcher.market.jobs.decide import place_new
+from dispatcher.market.reservations.offers import jobs_overlap
+from dispatcher.market.series.decide import get_active_series
+from dispatcher.market.series.occurrences import Agenda
+from dispatcher.market.shared.reservations import list_reserved_jobs
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from gig.v1 import pb
+
+
+def find_clashes(state: MarketState, series_id: str, courier_id: str, now_us: int) -> list[tuple[int, int]]:
+    """Return (the series' pickup time, the other job's pickup time) for each clash, earliest first."""
+    own_jobs = list(_iter_upcoming_jobs(state, get_active_series(state, series_id), now_us))
+    other_jobs = [job for job in list_reserved_jobs(state, courier_id) if job.series_id != series_id]
+    for series in state.series.active():
+        if series.pin.courier_id == courier_id and series.series_id != series_id:
+            other_jobs += _iter_upcoming_jobs(state, series, now_us)
+
+    clashes = {
+        (due_pickup_us(job), due_pickup_us(other))
+        for job, other in product(own_jobs, other_jobs)
+        if not _share_a_pickup(job, other) and jobs_overlap(state, courier_id, job, other)
+    }
+    return sorted(clashes)
+
+
+def _share_a_pickup(job: pb.Job, other: pb.Job) -> bool:
+    """Return whether two deliveries start at the same place, so that a courier can collect them together."""
+    is_delivery = job.kind == other.kind == pb.JOB_KIND_DELIVERY
+    return is_delivery and job.stops[FIRST].place.position == other.stops[FIRST].place.position
+
+
+def _iter_upcoming_jobs(state: MarketState, series: pb.JobSeries, now_us: int) -> Iterator[pb.Job]:
+    """Yield a series' scheduled jobs, and then its next ones as they would be placed."""
+    for pickup in series.used:
+        job = state.jobs.get(pickup.job_id)
+        if job is not None and job.state == lifecycle.SCHEDULED:
+            yield job
+
+    pickups = Agenda(copy_message(series)).pickups
+    for pickup_us in map(timestamp_us, series.next_times):
+        drafts = Drafts(state, max(now_us, pickup_us - DAY_US))
+        with suppress(DispatchError):  # the market would not place this job
+            yield place_new(state, "", series.client_id, pickups.build_job(pickup_us), drafts)
