@@ -4,7 +4,7 @@ import { rideName } from "/assets/courier/rides.js";
 import { report, usesMeter } from "/assets/courier/shift.js";
 import { el, field } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
-import { AMOUNT, currencyOf, minorUnits, minorUnitsOf, money, sum } from "/assets/shared/money.js";
+import { amountAttributes, currencyOf, minorUnits, minorUnitsOf, money, sum } from "/assets/shared/money.js";
 
 /** @import { RouteStop } from "/assets/courier/shift.js" */
 
@@ -35,7 +35,7 @@ function dueBesidesFare({ job, collectMinorUnits }) {
 export function paymentFields(stop, isInCar) {
   const { job } = stop;
   const currency = currencyOf(job.fare.total);
-  const amountInput = (name) => el("input", { ...AMOUNT, name, autocomplete: "off" });
+  const amountInput = (name) => el("input", { ...amountAttributes(currency), name, autocomplete: "off" });
   const amountOf = (input) => (input.validity.patternMismatch ? 0n : BigInt(minorUnitsOf(input.value, currency)));
   const hasTaximeter = usesMeter(job);
   const isPriced =

@@ -1,9 +1,9 @@
 // Cards that ask the courier for an answer: offers, job changes and reservations.
-import { call } from "/assets/courier/outbox.js";
+
+import { courierId } from "/assets/courier/outbox.js";
 import { closeOldMaps, destinationName, offerMap, pickupName, roughPlaceName } from "/assets/courier/places.js";
 import { isHourly, now, reasons, sync } from "/assets/courier/shift.js";
 import { describeLoad } from "/assets/shared/amounts.js";
-import { requestId } from "/assets/shared/calls.js";
 import {
   attempting,
   badge,
@@ -19,6 +19,7 @@ import { distance, epoch, minutes, placeName, seconds, shortTime, span } from "/
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { currencyOf, minorUnits, money, moneyOf, sum } from "/assets/shared/money.js";
 import { dropoffOf, duePickupOf, isOpen, isRide, routeOf, stopName } from "/assets/shared/stops.js";
+import { write } from "/assets/shared/writes.js";
 
 /**
  * Make an RPC immediately, bypassing the outbox, then refresh the state.
@@ -28,7 +29,7 @@ import { dropoffOf, duePickupOf, isOpen, isRide, routeOf, stopName } from "/asse
  */
 export async function act(method, request) {
   try {
-    await call(method, { requestId: requestId(), ...request });
+    await write(/** @type {api.Method} */ (`CourierService/${method}`), { courierId, ...request });
   } finally {
     await sync();
   }

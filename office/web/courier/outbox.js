@@ -1,5 +1,5 @@
 // The offline outbox. IndexedDB stores the reports and positions queued for the server, and the last known state.
-import { ask, requestId } from "/assets/shared/calls.js";
+import { ask, reasonOf, requestId } from "/assets/shared/calls.js";
 import { timestamp } from "/assets/shared/formats.js";
 
 // Request timeouts: one long enough to upload a photo at 100 kbit/s, and one for all other RPCs.
@@ -37,7 +37,7 @@ let positionsAtOnce = BATCH;
 // When overloaded, the server asks the page to buffer positions until this time, on the performance.now() clock.
 let nextUploadTime = 0;
 let database;
-let courierId;
+export let courierId;
 let lastKey = 0;
 
 const resultOf = (request) =>
@@ -97,9 +97,6 @@ export const call = (method, request = {}) =>
     { courierId, ...request },
     AbortSignal.timeout(method === "AddProof" ? PHOTO_MS : CALL_MS),
   );
-
-/** Return the reason code from a failed RPC's ErrorInfo. */
-export const reasonOf = (problem) => problem.details?.find(({ type }) => type === "google.rpc.ErrorInfo")?.debug.reason;
 
 /**
  * A method that can be queued in the outbox. Methods outside CourierService use their fully qualified name.

@@ -5,7 +5,7 @@ import { describeLoad } from "/assets/shared/amounts.js";
 import { button, choice, el, factList, field, iconButton, openDialog, toast } from "/assets/shared/elements.js";
 import { epoch, shortTime, span } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
-import { AMOUNT, minorUnits, minorUnitsOf, money, moneyOf, sum } from "/assets/shared/money.js";
+import { amountAttributes, minorUnits, minorUnitsOf, money, moneyOf, sum } from "/assets/shared/money.js";
 import { EXPENSES, ratingForm } from "/assets/shared/ride.js";
 import { cashAt } from "/assets/shared/stops.js";
 
@@ -83,7 +83,7 @@ function askForExpense(ride) {
   const { currency, expenses: limits } = state.policy;
   const kinds = Object.entries(EXPENSES).filter(([name]) => limits.some((limit) => limit.kind === name));
   const kind = choice({}, kinds);
-  const amount = el("input", { ...AMOUNT, required: true, autocomplete: "off", autofocus: true });
+  const amount = el("input", { ...amountAttributes(currency), required: true, autocomplete: "off", autofocus: true });
   const add = async () => {
     const { jobId, expenses = [] } = ride;
     const expense = {

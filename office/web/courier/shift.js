@@ -10,6 +10,7 @@ import {
   loadNumbers,
   marketInAddress,
   RETRY_MS,
+  reasonOf,
   requestId,
   showConnection,
   stream,
@@ -627,7 +628,7 @@ export async function connect() {
         await receive(message);
       }
     } catch (problem) {
-      if (link.hasStream && outbox.reasonOf(problem) === "TAKEN_OVER") stepAside();
+      if (link.hasStream && reasonOf(problem) === "TAKEN_OVER") stepAside();
     }
     link.hasStream = false;
     clearTimeout(timer);

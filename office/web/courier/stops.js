@@ -22,7 +22,7 @@ import {
 } from "/assets/shared/elements.js";
 import { shortTime } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
-import { AMOUNT, currencyOf, minorUnits, minorUnitsOf, money, moneyOf, sum } from "/assets/shared/money.js";
+import { amountAttributes, currencyOf, minorUnits, minorUnitsOf, money, moneyOf, sum } from "/assets/shared/money.js";
 import { etaOf, HANDOVER, isRide, RETURN, stopName, stopOf } from "/assets/shared/stops.js";
 
 /** @import { RouteStop } from "/assets/courier/shift.js" */
@@ -116,7 +116,7 @@ const shownCash = (cash) => ({ cashMinorUnits: cash?.minorUnits ?? "0", shownCas
  */
 function otherCash({ job }, label, opened = () => {}) {
   const currency = currencyOf(job.pay.total);
-  const amount = el("input", { ...AMOUNT, required: true, autocomplete: "off" });
+  const amount = el("input", { ...amountAttributes(currency), required: true, autocomplete: "off" });
   const reason = el("input", { maxlength: 200, required: true, pattern: ".*\\S.*", autocomplete: "off" });
   const open = () => {
     element.replaceWith(

@@ -1,5 +1,5 @@
-// The confirmation dialog for an intervention, with its fields, a preview of its effects and the reason. Clicking a
-// preset reason confirms immediately.
+// The confirmation dialog for an intervention, with its fields, a preview of its effects and the reason.
+
 import { board, nameOf, numberOf } from "/assets/desk/board.js";
 import { showChanges } from "/assets/desk/changes.js";
 import { ask, requestId } from "/assets/shared/calls.js";
@@ -7,6 +7,7 @@ import { attempting, button, el, errorLine, field, openDialog, toast } from "/as
 import { capital } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
+import { write } from "/assets/shared/writes.js";
 
 /** @import { About, Fields } from "/assets/desk/action_fields.js" */
 
@@ -19,6 +20,7 @@ import { viewerId } from "/assets/shared/session.js";
  * @property {(about: About) => object} [subject]
  * @property {(about: About) => Fields<object>} [fields]
  * @property {(job: api.Job) => unknown} [form]
+ * @property {boolean} [hasPreview] Whether the action's own method returns warnings for a preview.
  * @property {string[]} [reasons]
  * @property {string} [effect]
  */
@@ -37,26 +39,23 @@ export function openAction(action, about) {
   const effects = el("ul", { class: "effects" }, action.effect && el("li", {}, action.effect));
   const reason = el("input", { maxlength: 400, autocomplete: "off" });
   // `accepted` lists the constraint violations found by the preview, which the operator accepts by confirming.
-  let id = requestId();
   let accepted = [];
   let previews = 0;
   let timer = 0;
+  const canPreview = !action.method || action.hasPreview;
   const request = (text) => ({
-    requestId: id,
     operatorId: viewerId(),
     reason: text,
+    kind: action.method ? undefined : /** @type {api.InterventionKind} */ (`INTERVENTION_KIND_${action.kind}`),
     ...action.subject,
     ...more.values(accepted),
   });
-  const inBatch = async (text, preview) => ({
-    results: [],
-    warnings: [],
-    ...(await ask("OperationsService/Intervene", {
-      ...request(text),
-      kind: /** @type {api.InterventionKind} */ (`INTERVENTION_KIND_${action.kind}`),
-      preview,
-    })),
-  });
+  const method = /** @type {"OperationsService/Intervene"} */ (`OperationsService/${action.method ?? "Intervene"}`);
+  // A dedicated method has no results, and throws if the request is rejected.
+  const withDefaults = (response) => ({ results: action.method ? [{}] : [], warnings: [], ...response });
+  /** @returns {Promise<api.InterveneResponse>} */
+  const askForPreview = async () =>
+    withDefaults(await ask(method, { ...request("preview"), requestId: requestId(), preview: true }));
   /** @param {api.InterventionResult} result */
   const refusal = (result, many) => {
     const sentence = more.refusals?.[result.errorReason] ?? result.error;
@@ -64,7 +63,7 @@ export function openAction(action, about) {
   };
 
   function allow(isPossible) {
-    for (const control of confirmations) control.disabled = !isPossible;
+    submit.disabled = !isPossible;
   }
 
   /** Preview the action. Constraint violations that an operator may accept are listed as effects. */
@@ -77,10 +76,10 @@ export function openAction(action, about) {
       return; // confirming will highlight the invalid field
     }
     try {
-      let { results, warnings } = await inBatch("preview", true);
+      let { results, warnings } = await askForPreview();
       if (own !== previews) return;
       accepted = [...new Set(results.flatMap((result) => result.brokenConstraints ?? []))];
-      if (accepted.length) ({ results, warnings } = await inBatch("preview", true));
+      if (accepted.length) ({ results, warnings } = await askForPreview());
       if (own !== previews) return;
       effects.replaceChildren(
         ...warnings.map((text) => el("li", {}, el("strong", {}, text))),
@@ -103,8 +102,7 @@ export function openAction(action, about) {
   }
 
   function changed(event) {
-    id = requestId();
-    if (action.method || event?.target === reason) return;
+    if (!canPreview || event?.target === reason) return;
     previews += 1;
     allow(false);
     clearTimeout(timer);
@@ -117,12 +115,13 @@ export function openAction(action, about) {
       reason.focus();
       throw new Error(gettext("Choose or enter a reason."));
     }
-    /** @type {api.InterventionResult[]} */
-    const results = action.method
-      ? await ask(`OperationsService/${action.method}`, request(text)).then(() => [{}]) // throws if rejected
-      : (await inBatch(text, false)).results;
+    /** @type {api.InterveneResponse} */
+    const { results } = await write(method, request(text), form, more.isCurrent).then(withDefaults, (error) => {
+      showChanges(); // so that the panel is up to date if the operator closes the dialog
+      throw error;
+    });
     const refused = results.filter((result) => result.error).map((result) => refusal(result, results.length > 1));
-    if (refused.length === results.length) {
+    if (refused.length && refused.length === results.length) {
       await preview();
       throw new Error(refused.join(" "));
     }
@@ -138,17 +137,17 @@ export function openAction(action, about) {
     );
   }
 
-  const confirm = attempting(problem, (event) =>
-    act(event.type === "submit" ? reason.value.trim() : event.currentTarget.textContent),
-  );
-  const usual = (action.reasons ?? []).map((text) => button(text, confirm, { icon: "check" }));
-  const submit = el("button", { class: !usual.length && "primary" }, gettext("Confirm"));
-  const confirmations = [...usual, submit];
-  const written = field(
-    usual.length ? gettext("Or enter a reason") : gettext("Reason"),
-    reason,
-    gettext("Visible to the people involved."),
-  );
+  function useReason(text) {
+    reason.value = text;
+    if (!more.useReason) return;
+    more.useReason(text);
+    changed();
+  }
+
+  const confirm = attempting(problem, () => act(reason.value.trim()));
+  const usual = (action.reasons ?? []).map((text) => button(text, () => useReason(text)));
+  const submit = el("button", { class: "primary" }, gettext("Confirm"));
+  const written = field(gettext("Reason"), reason, gettext("Visible to the people involved."));
   written.children[0].after(el("div", { class: "joined" }, reason, submit));
   effects.classList.add("notice");
   const form = el(
@@ -157,8 +156,7 @@ export function openAction(action, about) {
     ...more.controls,
     el("div", { role: "status" }, effects),
     problem,
-    usual.length > 0 &&
-      el("fieldset", { class: "reasons" }, el("legend", {}, gettext("Choose a reason to confirm")), ...usual),
+    usual.length > 0 && el("fieldset", { class: "reasons" }, el("legend", {}, gettext("Common reasons")), ...usual),
     written,
   );
   const dialog = openDialog(`${action.name}: ${about.title}`, form, "narrow");

@@ -1,5 +1,6 @@
 // The extra fields that some interventions need besides a reason. Each function returns the form controls and a
 // function that reads their values for the request.
+
 import { knownCouriers, nameOf, numberOf } from "/assets/desk/board.js";
 import { typedAmount } from "/assets/month/amounts.js";
 import { placeField } from "/assets/orders/fields.js";
@@ -18,7 +19,8 @@ import {
   typedTime,
 } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
-import { AMOUNT, market, minorUnits, minorUnitsOf, sum } from "/assets/shared/money.js";
+import { amountAttributes, market, minorUnits, minorUnitsOf, sum } from "/assets/shared/money.js";
+import { totalOf } from "/assets/shared/ride.js";
 import { dropoffOf, isOpen, missedStops, returnSentence, routeOf, stopName } from "/assets/shared/stops.js";
 
 /**
@@ -49,18 +51,52 @@ import { dropoffOf, isOpen, missedStops, returnSentence, routeOf, stopName } fro
  * @property {HTMLElement[]} controls
  * @property {(accepted: api.Assignment["acceptedViolations"]) => Partial<Request>} values
  * @property {Record<string, string>} [refusals]
+ * @property {() => Promise<boolean>} [isCurrent] See `write`.
+ * @property {(reason: string) => unknown} [useReason] Adjusts the fields to a preset reason.
  */
 
 const amountLabel = () => gettext("Amount in {currency}", { currency: market.currency.code });
 const isoTime = (typed) => timestamp(typedTime(typed));
 
-/** @returns {Fields} */
-export function refund() {
-  const amount = el("input", AMOUNT);
+/**
+ * Return an `isCurrent` check for a form that changes a finished job's amounts.
+ * @param {api.Job} job
+ */
+function hasSameAmounts(job) {
+  /** @param {api.Job} version */
+  const amountsOf = ({ money, stops }) => JSON.stringify([money, stops.map(({ cashTaken }) => cashTaken)]);
+  return async () => amountsOf((await ask("JobService/GetJob", { jobId: job.jobId })).job) === amountsOf(job);
+}
+
+/**
+ * Return an `isCurrent` check that fails if someone has recorded a payment on one of these accounts in the meantime.
+ * @param {api.PersonBalance} shown
+ */
+const isStillUnpaid =
+  ({ personId, accounts }) =>
+  async () => {
+    const { account: now } = await ask("PayService/GetAccount", { personId, startTime: timestamp(market.time) });
+    const sizeOf = (rows = [], name) => Math.abs(rows.find(({ account }) => account === name)?.balance.minorUnits ?? 0);
+    return accounts.every(({ account }) => sizeOf(now.accounts, account) >= sizeOf(accounts, account));
+  };
+
+/**
+ * Create the amount field, prefilled with all that is left to refund. Several jobs can be refunded in full instead.
+ * @param {About} about
+ * @returns {Fields}
+ */
+export function refund({ jobs: [job, other] }) {
+  const left = other ? "" : typedAmount(totalOf(job.money ?? {}));
+  const amount = el("input", { ...amountAttributes(), required: true, value: left });
+  const inFull = el("input", { type: "checkbox", oninput: () => amount.toggleAttribute("disabled", inFull.checked) });
   return {
-    controls: [field(amountLabel(), amount, gettext("Leave blank for a full refund."))],
-    values: () => (amount.value.trim() ? { refundMinorUnits: minorUnitsOf(amount.value) } : { refundAll: true }),
-    refusals: { REFUND_TOO_HIGH: gettext("That’s more than is left to refund. Enter less, or leave it blank.") },
+    controls: [
+      field(amountLabel(), amount),
+      other && el("label", { class: "check" }, inFull, gettext("Refund each job in full")),
+    ],
+    values: () => (inFull.checked ? { refundAll: true } : { refundMinorUnits: minorUnitsOf(amount.value) }),
+    refusals: { REFUND_TOO_HIGH: gettext("That’s more than is left to refund.") },
+    isCurrent: other ? undefined : hasSameAmounts(job),
   };
 }
 
@@ -69,7 +105,7 @@ export function refund() {
  * @returns {Fields}
  */
 export function adjustment({ recentJobs = [] }) {
-  const amount = el("input", { ...AMOUNT, required: true, autofocus: true });
+  const amount = el("input", { ...amountAttributes(), required: true, autofocus: true });
   const job = choice({}, [
     ["", gettext("none")],
     ...recentJobs.map((recentJob) => [
@@ -92,15 +128,15 @@ const referenceField = (input) =>
  * @param {About} about
  * @returns {Fields<api.SettleAccountRequest>}
  */
-export function settlement({ account: { accounts }, title }, release) {
-  const names = accounts.map((balance) => [balance.account, ACCOUNTS[balance.account]]);
+export function settlement({ account: person, title }, release) {
+  const names = person.accounts.map((balance) => [balance.account, ACCOUNTS[balance.account]]);
   const account = choice({ required: true }, names.length > 1 ? [["", ""], ...names] : names);
   const direction = choice({ required: true }, [
     ["", ""],
     [PERSON_PAYS, gettext("{name} pays us", { name: title })],
     ["PAYMENT_DIRECTION_PLATFORM_PAYS", gettext("We pay {name}", { name: title })],
   ]);
-  const amount = el("input", { ...AMOUNT, required: true });
+  const amount = el("input", { ...amountAttributes(), required: true });
   const reference = el("input", { required: true, maxlength: 140, autocomplete: "off" });
   return {
     controls: [
@@ -116,6 +152,7 @@ export function settlement({ account: { accounts }, title }, release) {
       reference: reference.value.trim(),
       release,
     }),
+    isCurrent: isStillUnpaid(person),
   };
 }
 
@@ -125,7 +162,7 @@ export function settlement({ account: { accounts }, title }, release) {
  * @returns {Fields<api.SettleAccountRequest>}
  */
 export function cashHandedIn({ balance }) {
-  const amount = el("input", { ...AMOUNT, required: true, value: typedAmount(cashHeld(balance)) });
+  const amount = el("input", { ...amountAttributes(), required: true, value: typedAmount(cashHeld(balance)) });
   const reference = el("input", { required: true, maxlength: 140, value: gettext("Cash box") });
   return {
     controls: [field(amountLabel(), amount), referenceField(reference)],
@@ -135,6 +172,7 @@ export function cashHandedIn({ balance }) {
       minorUnits: minorUnitsOf(amount.value),
       reference: reference.value.trim(),
     }),
+    isCurrent: isStillUnpaid(balance),
   };
 }
 
@@ -170,8 +208,11 @@ export function limits({ status }) {
   };
 }
 
-/** @returns {Fields} */
-export function fault() {
+/**
+ * @param {Record<string, api.Fault>} faults The fault that each preset reason implies.
+ * @returns {Fields}
+ */
+export function fault(faults) {
   const who = choice({}, [
     ["FAULT_PLATFORM", gettext("the platform")],
     ["FAULT_NOBODY", gettext("nobody")],
@@ -181,6 +222,7 @@ export function fault() {
   return {
     controls: [field(gettext("Who is at fault?"), who, gettext("This determines any fee and compensation."))],
     values: () => ({ fault: /** @type {api.Fault} */ (who.value) }),
+    useReason: (reason) => Object.assign(who, { value: faults[reason] }),
   };
 }
 
@@ -344,7 +386,7 @@ export function returnPlace({ jobs: [job] }) {
 export function correctedCash({ jobs: [job] }) {
   const which = stopChoice(routeOf(job));
   which.value = String((job.stops.findLast(({ cashTaken }) => cashTaken) ?? dropoffOf(job)).stopId);
-  const cash = el("input", { ...AMOUNT, required: true, autofocus: true });
+  const cash = el("input", { ...amountAttributes(), required: true, autofocus: true });
   return {
     controls: [
       field(gettext("Stop"), which),
@@ -355,6 +397,7 @@ export function correctedCash({ jobs: [job] }) {
       ),
     ],
     values: () => ({ correction: { stop: Number(which.value), cashMinorUnits: minorUnitsOf(cash.value) } }),
+    isCurrent: hasSameAmounts(job),
     refusals: { NOTHING_TO_CORRECT: gettext("This amount is already recorded.") },
   };
 }
@@ -369,7 +412,12 @@ export function correctedFare({ jobs: [job] }) {
   const dueExpenses = (job.expenses ?? []).filter(({ afterEnd }) => !afterEnd);
   const paid = BigInt(cash - sum(dueExpenses.map((expense) => minorUnits(expense.minorUnits))));
   const isProposed = paid > 0n && paid !== minorUnits(job.fare.total.minorUnits);
-  const fare = el("input", { ...AMOUNT, required: true, autofocus: true, value: isProposed ? typedAmount(paid) : "" });
+  const fare = el("input", {
+    ...amountAttributes(),
+    required: true,
+    autofocus: true,
+    value: isProposed ? typedAmount(paid) : "",
+  });
   return {
     controls: [
       field(
@@ -379,6 +427,7 @@ export function correctedFare({ jobs: [job] }) {
       ),
     ],
     values: () => ({ correction: { fareMinorUnits: minorUnitsOf(fare.value) } }),
+    isCurrent: hasSameAmounts(job),
     refusals: { NOTHING_TO_CORRECT: gettext("This amount is already recorded.") },
   };
 }
@@ -389,8 +438,8 @@ export function correctedFare({ jobs: [job] }) {
  * @returns {Fields}
  */
 export function charge({ jobs: [job] }) {
-  const amount = el("input", { ...AMOUNT, required: true, autofocus: true });
-  const pay = el("input", AMOUNT);
+  const amount = el("input", { ...amountAttributes(), required: true, autofocus: true });
+  const pay = el("input", amountAttributes());
   return {
     controls: [
       field(amountLabel(), amount, gettext("Includes tax.")),
@@ -399,6 +448,7 @@ export function charge({ jobs: [job] }) {
     values: () => ({
       correction: { chargeMinorUnits: minorUnitsOf(amount.value), payMinorUnits: minorUnitsOf(pay.value) },
     }),
+    isCurrent: hasSameAmounts(job),
   };
 }
 
@@ -421,7 +471,7 @@ export function completion({ jobs: [job] }) {
     next && [`COMPLETED:${next.stopId}`, stopName(next).line],
   ];
   const done = choice({}, steps.filter(Boolean));
-  const meter = el("input", AMOUNT);
+  const meter = el("input", amountAttributes());
   const meterField = field(
     gettext("Amount on the taximeter, in {currency}", { currency: market.currency.code }),
     meter,
@@ -433,7 +483,7 @@ export function completion({ jobs: [job] }) {
       .then(({ policy }) => meterField.toggleAttribute("hidden", !policy.payments?.taximeter))
       .catch(() => meterField.removeAttribute("hidden")); // the server rejects an amount if taximeters are disabled
   }
-  const cash = el("input", AMOUNT);
+  const cash = el("input", amountAttributes());
   const time = el("input", { type: "datetime-local" });
   return {
     controls: [
@@ -485,7 +535,7 @@ export function pause() {
  * @param {About} about
  * @returns {Fields<api.AdmitCourierRequest>}
  */
-export function documents({ admission }) {
+export function documents({ admission, courier: { courierId } }) {
   const rows = el("div", { class: "stack" });
   const kindOf = (name) =>
     name
@@ -532,5 +582,7 @@ export function documents({ admission }) {
       }),
     ],
     values: () => ({ documents: [...rows.children].map(read), clearDocuments: true }),
+    isCurrent: async () =>
+      JSON.stringify((await ask("CourierService/GetCourier", { courierId })).admission) === JSON.stringify(admission),
   };
 }

@@ -74,7 +74,9 @@ const NO_COURIER = gettext("No courier is available");
 const WRONG_ADDRESS = gettext("The address was wrong");
 const NO_RECIPIENT = gettext("Can’t reach the recipient");
 const CHOICE = [gettext("It’s on this courier’s route"), gettext("It’s urgent"), COURIER_ASKED];
-const CANCELLING = [CLIENT_ASKED, MISTAKE, NO_COURIER];
+/** @type {Record<string, api.Fault>} */
+const FAULTS = { [CLIENT_ASKED]: "FAULT_CLIENT", [MISTAKE]: "FAULT_PLATFORM", [NO_COURIER]: "FAULT_PLATFORM" };
+const CANCELLING = Object.keys(FAULTS);
 
 // Action tables are keyed by intervention kind. Each action has a name, a precondition, extra form fields and preset
 // reasons. An action with its own `method` applies to a single person, series or zone, and one with a `form` opens it
@@ -173,12 +175,17 @@ const JOB_ACTIONS = {
         about.jobs[0].assignTime &&
         about.jobs[0].outcome !== "JOB_OUTCOME_RETURNED"),
   },
-  CANCEL_JOB: { name: gettext("Cancel the job"), possible: oneIn(OPEN), fields: fault, reasons: CANCELLING },
+  CANCEL_JOB: {
+    name: gettext("Cancel the job"),
+    possible: oneIn(OPEN),
+    fields: () => fault(FAULTS),
+    reasons: CANCELLING,
+  },
   CANCEL_JOBS: {
     name: gettext("Cancel the jobs"),
     kind: "CANCEL_JOB",
     possible: (about) => about.jobs.length > 1 && someIn(OPEN)(about),
-    fields: fault,
+    fields: () => fault(FAULTS),
     reasons: CANCELLING,
   },
   REFUND: {
@@ -236,7 +243,13 @@ const PROMINENT = [
 const DESTRUCTIVE = ["END_WITHOUT_RETURN", "CANCEL_JOB", "CANCEL_JOBS", "TAKE_BACK_DELIVERY"];
 /** @type {Record<string, Action>} */
 const SERIES_ACTIONS = {
-  PIN_SERIES: { name: gettext("Reserve for a courier"), method: "PinSeries", fields: assignment, reasons: CHOICE },
+  PIN_SERIES: {
+    name: gettext("Reserve for a courier"),
+    method: "PinSeries",
+    hasPreview: true,
+    fields: assignment,
+    reasons: CHOICE,
+  },
   UNPIN_SERIES: {
     name: gettext("End the reservation"),
     method: "PinSeries",
@@ -351,7 +364,7 @@ const ZONE_ACTIONS = {
   CANCEL_JOB: {
     name: gettext("Cancel waiting jobs"),
     possible: ({ waiting }) => waiting,
-    fields: fault,
+    fields: () => fault(FAULTS),
     reasons: [NO_COURIER],
   },
 };
@@ -433,12 +446,18 @@ export function panelActions(about, { primary = [], extras = [], menuOnly = fals
   );
 }
 
+/** @param {api.SeriesPin} pin */
+function pinBadge({ courierId, needsAnswer }) {
+  const name = nameOf(courierId);
+  return badge(needsAnswer ? gettext("offered to {name}", { name }) : gettext("reserved for {name}", { name }), "info");
+}
+
 /**
  * Create a badge for the courier that a series is pinned to, and the buttons to pin or unpin it.
  * @param {api.JobSeries} series
  */
 export const seriesPinParts = (series, title) => [
-  series.pin && badge(gettext("reserved for {name}", { name: nameOf(series.pin.courierId) }), "info"),
+  series.pin && pinBadge(series.pin),
   ...actionButtons({ title, series }),
 ];
 

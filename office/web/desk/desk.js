@@ -22,12 +22,15 @@ import { seriesButton } from "/assets/orders/series.js";
 import { feed, loadMarket, withNames } from "/assets/shared/calls.js";
 import { $, badge, button, onThemeChange } from "/assets/shared/elements.js";
 import { clockTime, number, useTimeZone } from "/assets/shared/formats.js";
-import { readIfAllowed, startPage } from "/assets/shared/frame.js";
+import { pageAddress, readIfAllowed, startPage } from "/assets/shared/frame.js";
 import { gettext } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
 
-// A development server shows counts and measures even without a token. Representatives have their own page.
-const isOpen = ({ roles = [] }) => !roles.includes("representative") && readIfAllowed("/live/catalogue");
+// A development server shows counts and measures even without a token. Shops and representatives have their own pages.
+function isOpen({ roles = [] }) {
+  if (roles.includes("client")) return new Promise(() => location.replace(pageAddress("/orders")));
+  return !roles.includes("representative") && readIfAllowed("/live/catalogue");
+}
 const viewer = await startPage(["operator", "reviewer", "researcher"], isOpen);
 const isOperator = viewer.role === "operator";
 const seesPeople = isOperator || viewer.role === "reviewer";

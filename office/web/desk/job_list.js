@@ -1,6 +1,6 @@
 // The list of jobs, grouped by state, with attention items first.
 
-import { chosenId, linkTo, onChoice } from "/assets/desk/address.js";
+import { choose, chosenId, linkTo, onChoice } from "/assets/desk/address.js";
 import { describeNeed, jobsOf } from "/assets/desk/attention.js";
 import { board, clientOf, courierStyle, nameOf, numberOf, onBoard, shortName, showMore } from "/assets/desk/board.js";
 import { proposalFor, proposalLine } from "/assets/desk/proposals.js";
@@ -267,6 +267,8 @@ const groups = Object.fromEntries(
         type: "button",
         class: "plain",
         onclick: () => {
+          const { elsewhere } = groups[kind];
+          if (elsewhere.length) return choose({ kind: elsewhere.length > 1 ? "jobs" : "job", id: elsewhere.join(",") });
           box.open = true;
           $("groups").scrollTop = box.offsetTop;
         },
@@ -274,7 +276,7 @@ const groups = Object.fromEntries(
       total,
       el("span", { class: "cut" }, title),
     );
-    return [kind, { count, list, box, total, jump }];
+    return [kind, { count, list, box, total, jump, elsewhere: [] }];
   }),
 );
 const empty = el(
@@ -310,7 +312,9 @@ function drawGroup({ kind, jobIds = [], count = 0 }, listed) {
   showGroup(name, [...items, ...more], number(count - jobIds.length + jobs.length) + plus);
   if (isScheduled) showSelection(jobs);
   total.textContent = number(count) + plus;
-  jump.disabled = !items.length;
+  // If some of the jobs are under "Needs attention", the list is incomplete, so the count opens all of them instead.
+  groups[name].elsewhere = jobs.length < jobIds.length ? jobIds : [];
+  jump.disabled = !count;
   total.className = name === "LATE" && count ? "error" : "";
 }
 

@@ -1,4 +1,5 @@
 // The job panel: stops, the courier and why they were chosen, the best candidates, money and history.
+
 import { openAction } from "/assets/desk/action_dialog.js";
 import { giveJob, hasCandidates, panelActions, settlingButtons } from "/assets/desk/actions.js";
 import { linkTo } from "/assets/desk/address.js";
@@ -9,7 +10,7 @@ import { jobItem, jobRow, tourItem } from "/assets/desk/job_list.js";
 import { historyPart, part } from "/assets/desk/panel_parts.js";
 import { proposalFor, proposalNotice } from "/assets/desk/proposals.js";
 import { describeLoad } from "/assets/shared/amounts.js";
-import { ask, requestId } from "/assets/shared/calls.js";
+import { ask } from "/assets/shared/calls.js";
 import { explained } from "/assets/shared/decision.js";
 import {
   $,
@@ -42,6 +43,7 @@ import { gettext, ngettext } from "/assets/shared/language.js";
 import { currencyOf, minorUnits, money, moneyOf, sum } from "/assets/shared/money.js";
 import { viewerId } from "/assets/shared/session.js";
 import { cashAt, etaOf, isOpen, labelHandovers, stopFailure, stopName } from "/assets/shared/stops.js";
+import { write } from "/assets/shared/writes.js";
 
 const SUGGESTED = 3;
 const ESTIMATES = {
@@ -333,16 +335,15 @@ export function needNotice(id, about = null) {
  */
 function lateReport(job, { sentence, courier }) {
   const subject = { jobIds: [job.jobId], completion: { courierId: courier } };
-  /** @type {api.InterveneRequest} */
+  /** @type {Partial<api.InterveneRequest>} */
   const request = {
     ...subject,
-    requestId: requestId(),
     operatorId: viewerId(),
     kind: "INTERVENTION_KIND_ACCEPT_REPORT",
     reason: gettext("The work was done as reported"),
   };
   const accept = attempting($("subject-error"), async () => {
-    const [{ error }] = (await ask("OperationsService/Intervene", request)).results;
+    const [{ error }] = (await write("OperationsService/Intervene", request)).results;
     if (error) throw new Error(capital(error));
     await showChanges();
   });

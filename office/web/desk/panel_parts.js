@@ -25,6 +25,7 @@ export async function historyPart(subject) {
     });
     list.append(
       ...entries
+        .filter(({ event }) => event !== "change_quoted") // an open edit form gets a quote for every keystroke
         .filter(({ sentence }, place) => sentence !== entries[place - 1]?.sentence)
         .map(({ time, sentence }) =>
           el(

@@ -1,7 +1,8 @@
 // Dialogs for managing people: inviting them, editing their profile and signing them out.
+
 import { learnNames, loadListedCouriers, nameOf } from "/assets/desk/board.js";
+import { typedAmount } from "/assets/month/amounts.js";
 import { goodsChoice, newId } from "/assets/orders/fields.js";
-import { ask, requestId } from "/assets/shared/calls.js";
 import {
   attempting,
   button,
@@ -15,8 +16,9 @@ import {
   toast,
 } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
-import { AMOUNT, market, minorUnitsOf } from "/assets/shared/money.js";
+import { amountAttributes, market, minorUnitsOf } from "/assets/shared/money.js";
 import { viewerId } from "/assets/shared/session.js";
+import { changedValues, write } from "/assets/shared/writes.js";
 
 const ROLES = [
   ["courier", gettext("Courier")],
@@ -54,7 +56,7 @@ function profileFields({ displayName = "", phone = "" } = {}) {
  * @param {api.Profile} profile
  */
 function payFields({ hourlyWage } = {}) {
-  const { code, digits } = market.currency;
+  const { code } = market.currency;
   const paidBy = choice({}, [
     ["policy", gettext("Market default")],
     ["job", gettext("By the job")],
@@ -62,10 +64,10 @@ function payFields({ hourlyWage } = {}) {
   ]);
   if (hourlyWage) paidBy.value = Number(hourlyWage) ? "hour" : "job";
   const wage = el("input", {
-    ...AMOUNT,
-    pattern: `(?=.*[1-9])${AMOUNT.pattern}`,
+    ...amountAttributes(),
+    pattern: `(?=.*[1-9])${amountAttributes().pattern}`,
     required: true,
-    value: Number(hourlyWage) ? (Number(hourlyWage) / 10 ** digits).toFixed(digits) : "",
+    value: Number(hourlyWage) ? typedAmount(hourlyWage) : "",
   });
   const wageField = field(gettext("Gross hourly wage ({currency})", { currency: code }), wage);
   const control = el(
@@ -101,12 +103,8 @@ function formDialog(title, controls, action, work) {
 }
 
 async function invite(form, personId, role) {
-  const { link, qrImage } = await ask("AccessService/InvitePerson", {
-    requestId: requestId(),
-    operatorId: viewerId(),
-    personId,
-    roles: [role],
-  });
+  const request = { operatorId: viewerId(), personId, roles: [role] };
+  const { link, qrImage } = await write("AccessService/InvitePerson", request, form);
   const invitation = el(
     "div",
     { class: "stack" },
@@ -141,10 +139,10 @@ export function openInvitation() {
     async (_dialog, form) => {
       personId ||= newId(values().displayName); // reuse the ID, so that a retry doesn't create a duplicate
       const roles = ["courier", "client"].filter((name) => name === role.value);
-      /** @type {api.SetProfileRequest} */
-      const request = { requestId: requestId(), personId, roles, ...values(), ...pay.values() };
+      /** @type {Partial<api.SetProfileRequest>} */
+      const request = { personId, roles, ...values(), ...pay.values() };
       if (!plateField.hidden && plate.value.trim()) request.vehicle = { plate: plate.value.trim() };
-      learnNames([(await ask("PeopleService/SetProfile", request)).profile]);
+      learnNames([(await write("PeopleService/SetProfile", request, form)).profile]);
       await Promise.all([invite(form, personId, role.value), loadListedCouriers()]);
     },
   );
@@ -175,16 +173,10 @@ export function personButtons(profile, role, done) {
       role === "courier" ? field(gettext("Employment status"), status) : field(gettext("Usual goods"), goods),
       pay.control,
     );
-    formDialog(titles[0], controls, gettext("Save"), async (dialog) => {
-      await ask("PeopleService/SetProfile", {
-        requestId: requestId(),
-        personId,
-        roles: [role],
-        employmentStatus: /** @type {api.EmploymentStatus} */ (status.value),
-        goods: /** @type {api.Goods} */ (goods.value),
-        ...values(),
-        ...pay.values(),
-      });
+    const read = () => ({ employmentStatus: status.value, goods: goods.value, ...values(), ...pay.values() });
+    const shown = read();
+    formDialog(titles[0], controls, gettext("Save"), async (dialog, form) => {
+      await write("PeopleService/SetProfile", { personId, roles: [role], ...changedValues(shown, read()) }, form);
       dialog.close();
       await Promise.all([loadListedCouriers(), done()]);
     });
@@ -207,12 +199,7 @@ export function personButtons(profile, role, done) {
       ),
       titles[2],
       async (dialog) => {
-        await ask("AccessService/SignOut", {
-          requestId: requestId(),
-          operatorId: viewerId(),
-          personId,
-          allDevices: true,
-        });
+        await write("AccessService/SignOut", { operatorId: viewerId(), personId, allDevices: true });
         dialog.close();
         toast(gettext("{action}: done.", { action: titles[2] }));
       },

@@ -9,6 +9,7 @@ import { stopItems, stopList } from "/assets/desk/courier_list.js";
 import { changeFact, jobRows, needNotice } from "/assets/desk/job_panel.js";
 import { historyPart, part } from "/assets/desk/panel_parts.js";
 import { personButtons } from "/assets/desk/people.js";
+import { searchFor } from "/assets/desk/search.js";
 import { openTariff } from "/assets/month/tariff.js";
 import { openTimesheet } from "/assets/month/wages.js";
 import { openOrderForm } from "/assets/orders/form.js";
@@ -205,6 +206,7 @@ export async function clientPanel(clientId) {
     seriesButton(clientId, showChanges, seriesPinParts, { class: "small" }),
     button(gettext("Custom prices"), () => openTariff(clientId), { class: "small" }),
   ];
+  const more = button(gettext("Show more"), () => searchFor(profile.displayName || clientId), { class: "small" });
   return {
     title,
     label: [gettext("client"), ""],
@@ -221,7 +223,7 @@ export async function clientPanel(clientId) {
         { title, client: clientId, status },
         { primary, extras: personButtons(profile, "client", showChanges) },
       ),
-      jobs.length > 0 && part(gettext("Jobs"), jobRows(jobs)),
+      jobs.length > 0 && part(gettext("Jobs"), jobRows(jobs), jobs.length === PAGE && more),
     ],
   };
 }

@@ -1,17 +1,18 @@
 // The Policy tab: compares an edit or a preset with the policy in force, and publishes it with a notice period.
+
 import { policyPreview } from "/assets/month/policy_preview.js";
-import { openMarketTariff, openMarketWage } from "/assets/month/tariff.js";
-import { ask, requestId } from "/assets/shared/calls.js";
-import { $, attempting, choice, el, table } from "/assets/shared/elements.js";
-import { seconds, span, when } from "/assets/shared/formats.js";
+import { latestPolicy, openMarketTariff, openMarketWage, pendingNote } from "/assets/month/tariff.js";
+import { ask } from "/assets/shared/calls.js";
+import { $, attempting, button, choice, choose, el, table } from "/assets/shared/elements.js";
+import { epoch, seconds, span, when } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
+import { market } from "/assets/shared/money.js";
 import { viewerId } from "/assets/shared/session.js";
+import { write } from "/assets/shared/writes.js";
 
 const preview = policyPreview();
-let draftPolicy = null;
-// The latest published policy at comparison time. The server rejects the draft if it would overwrite a newer one.
-let basedOn = null;
-let id = "";
+// The request that publishes the compared policy. The server rejects it if it would overwrite a newer one.
+let draft = null;
 let notice = 0;
 
 function say(text, isError = false) {
@@ -19,10 +20,41 @@ function say(text, isError = false) {
   $("policy-status").textContent = isError ? "" : text;
 }
 
+/** @param {api.PolicyDifference[]} differences */
+const differenceTable = (caption, differences) =>
+  table(
+    caption,
+    [gettext("parameter"), gettext("in force"), gettext("new"), gettext("meaning")],
+    differences.map(({ parameter, before, after, meaning = "" }) => [
+      parameter,
+      before || gettext("not set"),
+      after || gettext("not set"),
+      meaning,
+    ]),
+  );
+
+/**
+ * List the changes that have been announced, with a button that withdraws them.
+ * @param {api.Policy} policy
+ * @param {api.AnnouncedPolicy} announced
+ * @param {api.PolicyChange} change
+ */
+function pendingParts(policy, announced, { differences = [] } = {}) {
+  const caption = gettext("Pending: takes effect at {time}", { time: when(announced.effectiveTime) });
+  const name = gettext("Withdraw the pending change");
+  const withdraw = attempting($("policy-error"), async () => {
+    if (!(await choose(name, [differenceTable(caption, differences)], { confirm: gettext("Confirm") }))) return;
+    await write("OversightService/SetPolicy", { operatorId: viewerId(), policy, basedOn: announced.policy });
+    changed();
+    await showPolicy();
+  });
+  return [differenceTable(caption, differences), el("div", {}, button(name, withdraw, { class: "danger" }))];
+}
+
 /** Load and show the policy in force and the list of presets. */
 export async function showPolicy() {
   try {
-    const [{ policy, announced, prices }, { presets = [] }] = await Promise.all([
+    const [{ policy, announced, announcedChange, prices }, { presets = [] }] = await Promise.all([
       ask("OversightService/GetPolicy", {}),
       ask("OversightService/ComparePolicy", {}),
     ]);
@@ -32,12 +64,8 @@ export async function showPolicy() {
       notice
         ? gettext("Changes take effect {duration} after you publish them.", { duration: span(notice) })
         : gettext("Changes take effect immediately."),
-      announced &&
-        gettext("“{name}” takes effect at {time}. Publishing again will replace it.", {
-          name: announced.policy.name,
-          time: when(announced.effectiveTime),
-        }),
     ].join(" ");
+    $("policy-pending").replaceChildren(...(announced ? pendingParts(policy, announced, announcedChange) : []));
     $("policy-rules").replaceChildren(...prices.map((paragraph) => el("li", {}, paragraph)));
     $("policy-base").replaceChildren(
       ...choice({}, [["", gettext("the current policy")], ...presets.map((name) => [name, name])]).children,
@@ -52,33 +80,26 @@ async function compare(event) {
   event.preventDefault();
   changed();
   try {
-    const { policy: inForce, announced } = await ask("OversightService/GetPolicy");
+    const { policy: basedOn, effectiveTime, pending } = await latestPolicy();
     const { policy, differences = [] } = await ask("OversightService/ComparePolicy", {
       preset: $("policy-base").value,
       changes: $("policy-changes").value,
     });
-    [draftPolicy, basedOn, id] = [policy, announced?.policy ?? inForce, requestId()];
-    const rows = differences.map((row) => [
-      row.parameter,
-      row.before || gettext("not set"),
-      row.after || gettext("not set"),
-      row.meaning ?? "",
-    ]);
-    $("policy-difference").replaceChildren(
-      table(
-        gettext("What changes"),
-        [gettext("parameter"), gettext("in force"), gettext("new"), gettext("meaning")],
-        rows,
-      ),
-    );
-    $("publish").textContent = notice
-      ? gettext("Publish (takes effect in {duration})", { duration: span(notice) })
+    draft = { operatorId: viewerId(), policy, basedOn, effectiveTime };
+    const withdrawn = pending
+      .filter(({ parameter }) => !differences.some((row) => row.parameter === parameter))
+      .map((row) => ({ ...row, after: row.before, meaning: gettext("The pending change is withdrawn.") }));
+    const rows = JSON.stringify(differences) === JSON.stringify(pending) ? [] : [...withdrawn, ...differences];
+    const wait = effectiveTime ? epoch(effectiveTime) - market.time : notice;
+    $("policy-difference").replaceChildren(differenceTable(gettext("What changes"), rows));
+    $("publish").textContent = wait
+      ? gettext("Publish (takes effect in {duration})", { duration: span(wait) })
       : gettext("Publish (takes effect now)");
     $("policy-difference").hidden = !rows.length;
-    say(rows.length ? "" : gettext("Nothing changes."));
-    if (!rows.length) return;
+    if (!rows.length) return say(gettext("Nothing changes."));
+    if (pending.length) say(pendingNote());
     await preview.show(policy);
-    if (draftPolicy === policy) $("publish").hidden = false;
+    if (draft?.policy === policy) $("publish").hidden = false;
   } catch (problem) {
     changed();
     say(problem.message, true);
@@ -87,12 +108,7 @@ async function compare(event) {
 
 async function publish() {
   try {
-    const response = await ask("OversightService/SetPolicy", {
-      requestId: id,
-      operatorId: viewerId(),
-      policy: draftPolicy,
-      basedOn,
-    });
+    const response = await write("OversightService/SetPolicy", draft, $("policy-changes").form);
     changed();
     say(gettext("Published. It takes effect at {time}.", { time: when(response.effectiveTime) }));
     await showPolicy();
@@ -103,7 +119,7 @@ async function publish() {
 
 /** Discard the comparison after the form changes. */
 function changed() {
-  draftPolicy = null;
+  draft = null;
   preview.clear();
   $("publish").hidden = $("policy-difference").hidden = true;
   say("");

@@ -1,12 +1,14 @@
 // Proposals, in which a round suggests an hourly-paid courier for jobs, and the button that assigns them.
+
 import { giveProposed } from "/assets/desk/actions.js";
 import { board, nameOf } from "/assets/desk/board.js";
 import { showChanges } from "/assets/desk/changes.js";
-import { ask, requestId } from "/assets/shared/calls.js";
+import { ask } from "/assets/shared/calls.js";
 import { attempting, button, el, errorLine } from "/assets/shared/elements.js";
 import { capital } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
+import { write } from "/assets/shared/writes.js";
 
 /** Return the proposal that includes a job, if any. */
 export function proposalFor(jobId) {
@@ -16,8 +18,7 @@ export function proposalFor(jobId) {
 
 /** Assign the jobs. If that would break a promise or a limit, open the standard confirmation dialog instead. */
 async function assign(proposal) {
-  const { results } = await ask("OperationsService/Intervene", {
-    requestId: requestId(),
+  const { results } = await write("OperationsService/Intervene", {
     operatorId: viewerId(),
     kind: "INTERVENTION_KIND_ASSIGN_JOB",
     reason: gettext("Suggested by the system"),

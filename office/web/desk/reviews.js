@@ -2,14 +2,15 @@
 
 import { linkTo } from "/assets/desk/address.js";
 import { nameOf } from "/assets/desk/board.js";
-import { ask, loadNumbers, requestId } from "/assets/shared/calls.js";
+import { ask, loadNumbers } from "/assets/shared/calls.js";
 import { explained } from "/assets/shared/decision.js";
 import { $, choice, el, errorLine, factList, field } from "/assets/shared/elements.js";
 import { plainName, when } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
-import { AMOUNT, market, minorUnitsOf } from "/assets/shared/money.js";
+import { amountAttributes, market, minorUnitsOf } from "/assets/shared/money.js";
 import { jobNumber } from "/assets/shared/names.js";
 import { viewerId } from "/assets/shared/session.js";
+import { write } from "/assets/shared/writes.js";
 
 const SHOWN = 50;
 // The possible results, as [outcome and standing level, label]. Only an account review sets a standing.
@@ -143,12 +144,12 @@ export async function showReview(target) {
     return;
   }
   const problemLine = errorLine();
-  const id = requestId();
   const showEvidence = async () => {
     try {
-      /** @type {api.ClaimReviewRequest} */
-      const request = { requestId: id, reviewerId: viewerId(), reviewId: review.reviewId };
-      const claimed = await ask("OversightService/ClaimReview", request);
+      const claimed = await write("OversightService/ClaimReview", {
+        reviewerId: viewerId(),
+        reviewId: review.reviewId,
+      });
       claim.remove();
       problemLine.remove();
       box.append(evidenceOf(claimed), decisionForm(claimed.review));
@@ -192,7 +193,7 @@ function decisionForm(review) {
     options,
   );
   const reason = el("textarea", { rows: 4, minlength: 10, maxlength: 4000, required: true });
-  const amount = el("input", AMOUNT);
+  const amount = el("input", amountAttributes());
   const paid = field(
     gettext("Compensation in {currency}", { currency: market.currency.code }),
     amount,
@@ -201,14 +202,12 @@ function decisionForm(review) {
       : gettext("Optional. Covers any loss caused by the decision."),
   );
   const problemLine = errorLine();
-  const id = requestId();
   paid.hidden = true;
   const decide = async (event) => {
     event.preventDefault();
     const [outcome, level] = result.value.split(" ");
-    /** @type {api.DecideReviewRequest} */
+    /** @type {Partial<api.DecideReviewRequest>} */
     const request = {
-      requestId: id,
       reviewerId: viewerId(),
       reviewId: review.reviewId,
       outcome: /** @type {api.DecideReviewRequest["outcome"]} */ (`REVIEW_OUTCOME_${outcome}`),
@@ -217,7 +216,7 @@ function decisionForm(review) {
     if (level) request.level = /** @type {api.DecideReviewRequest["level"]} */ (`STANDING_LEVEL_${level}`);
     if (!paid.hidden && amount.value) request.compensationMinorUnits = minorUnitsOf(amount.value);
     try {
-      const decided = (await ask("OversightService/DecideReview", request)).review;
+      const decided = (await write("OversightService/DecideReview", request, reason.form)).review;
       $("review").replaceChildren(
         el(
           "p",

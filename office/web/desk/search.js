@@ -5,12 +5,14 @@ import { afterAction } from "/assets/desk/changes.js";
 import { jobItem, jobRow } from "/assets/desk/job_list.js";
 import { map } from "/assets/desk/map.js";
 import { ask } from "/assets/shared/calls.js";
-import { $, el } from "/assets/shared/elements.js";
+import { $, button, el } from "/assets/shared/elements.js";
 import { jobState } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 
 const DELAY_MS = 150;
 const SHOWN = 20;
+const MAX_SHOWN = 500;
+let size = SHOWN;
 let timer = 0;
 let latest = 0;
 
@@ -27,9 +29,9 @@ const result = (kind, id, name, fact) =>
 
 async function find(text) {
   /** @type {api.OperationsServiceListJobsRequest & api.ListCouriersRequest} */
-  const request = { filter: { text }, pageSize: SHOWN };
+  const request = { filter: { text }, pageSize: size };
   const part = text.toLowerCase();
-  const [{ jobs = [] }, { couriers = [] }, { profiles = [] }] = await Promise.all([
+  const [{ jobs = [], nextPageToken }, { couriers = [] }, { profiles = [] }] = await Promise.all([
     ask("OperationsService/ListJobs", request),
     ask("OperationsService/ListCouriers", request),
     ask("PeopleService/ListProfiles", { text, pageSize: SHOWN }),
@@ -61,15 +63,24 @@ async function find(text) {
           ),
         ]
       : [];
+  if (nextPageToken && size < MAX_SHOWN)
+    together.unshift(
+      el(
+        "li",
+        { class: "more" },
+        button(gettext("Show more"), () => search(size * 5), { class: "plain" }),
+      ),
+    );
   const counted =
-    Math.max(jobs.length, couriers.length) === SHOWN
+    nextPageToken || couriers.length === size
       ? gettext("Keep typing to narrow the results.")
       : gettext("{count} found", { count: rows.length });
   return [[...rows, ...together], rows.length ? counted : gettext("Nothing found.")];
 }
 
 /** Show the results for the current query, or the job list if the query is empty. */
-async function search() {
+async function search(newSize = size) {
+  size = newSize;
   const text = $("find").value.trim();
   const own = ++latest;
   clearTimeout(timer);
@@ -79,6 +90,12 @@ async function search() {
   $("found-text").textContent = sentence;
   $("results").hidden = !text;
   $("groups").hidden = Boolean(text);
+}
+
+/** Search for `text`, as if the operator had typed it. */
+export function searchFor(text) {
+  $("find").value = text;
+  search(SHOWN);
 }
 
 /** Move the focus through a column's rows with the arrow keys. */
@@ -93,7 +110,7 @@ function move(event) {
 export function startSearch() {
   $("find").addEventListener("input", () => {
     clearTimeout(timer);
-    timer = setTimeout(search, DELAY_MS);
+    timer = setTimeout(() => search(SHOWN), DELAY_MS);
   });
   $("find-form").addEventListener("submit", (event) => {
     event.preventDefault();

@@ -1,6 +1,7 @@
 // The worker's page: the signed-in person's hours, pay and decisions. It reloads whenever the feed reports a change.
+
 import { ACCOUNTS, COURIER_CASH } from "/assets/shared/accounts.js";
-import { ask, feed, inMarket, loadMarket, requestId } from "/assets/shared/calls.js";
+import { ask, feed, inMarket, loadMarket } from "/assets/shared/calls.js";
 import * as charts from "/assets/shared/charts.js";
 import * as decision from "/assets/shared/decision.js";
 import { $, button, el, figures, icon, monthInput, onThemeChange, table } from "/assets/shared/elements.js";
@@ -26,6 +27,7 @@ import { reportForm } from "/assets/shared/reports.js";
 import { timesheet } from "/assets/shared/timesheet.js";
 import { openVehicle } from "/assets/shared/vehicle.js";
 import { saveProof, witness, witnessTimesheet } from "/assets/shared/witness.js";
+import { write } from "/assets/shared/writes.js";
 
 const PAGE = 20;
 // `decisions` has the loaded decisions by ID, newest first. `nextPage` is the page token for older ones.
@@ -262,7 +264,7 @@ const NOT_FREE = [404, 400];
 /** Request advice. This needs a click, because advice is logged and counts the courier towards the advised area. */
 async function askAdvice() {
   try {
-    const { advice, text } = await ask("CourierService/RequestAdvice", { requestId: requestId(), courierId: me });
+    const { advice, text } = await write("CourierService/RequestAdvice", { courierId: me });
     $("advice").replaceChildren(text);
     if (!advice) return;
     const place = [advice.centre.latitude, advice.centre.longitude].map((degrees = 0) => degrees.toFixed(4));

@@ -19,6 +19,7 @@ import {
   attempting,
   badge,
   button,
+  choose,
   el,
   errorLine,
   figures,
@@ -93,29 +94,11 @@ export async function showMonth(container) {
       return load();
     });
   const later = iconButton("next", gettext("Next month"), step(1), { disabled: true });
-  const askForAll = () => {
+  const askForAll = async () => {
     const periods = summary.periods.filter(isOpen);
-    const settleAll = settling(() => periods);
     const question = ngettext("Mark {count} balance as paid?", "Mark all {count} balances as paid?", periods.length);
-    const dialog = openDialog(
-      monthName(summary.month),
-      [
-        el("p", {}, question),
-        el(
-          "div",
-          { class: "buttons end" },
-          button(
-            gettext("Confirm"),
-            () => {
-              dialog.close();
-              settleAll();
-            },
-            { class: "primary" },
-          ),
-        ),
-      ],
-      "narrow",
-    );
+    if (await choose(monthName(summary.month), [el("p", {}, question)], { confirm: gettext("Confirm") }))
+      settling(() => periods)();
   };
   const all = button(gettext("Mark all as settled"), askForAll, { class: "primary", icon: "check", disabled: true });
   const files = [

@@ -1,4 +1,5 @@
 // The dialog for one person's period: its jobs and ledger entries, and forms for payments, write-offs and reversals.
+
 import {
   amountText,
   CLIENT,
@@ -13,12 +14,23 @@ import {
 import { download, settle, wholeList } from "/assets/month/requests.js";
 import { openTariff } from "/assets/month/tariff.js";
 import { ACCOUNTS } from "/assets/shared/accounts.js";
-import { ask, requestId } from "/assets/shared/calls.js";
-import { attempting, badge, button, el, errorLine, field, openDialog, table, toast } from "/assets/shared/elements.js";
+import {
+  attempting,
+  badge,
+  button,
+  choose,
+  el,
+  errorLine,
+  field,
+  openDialog,
+  table,
+  toast,
+} from "/assets/shared/elements.js";
 import { monthName, shortTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
-import { AMOUNT, minorUnits, minorUnitsOf } from "/assets/shared/money.js";
+import { amountAttributes, minorUnits, minorUnitsOf } from "/assets/shared/money.js";
 import { viewerId } from "/assets/shared/session.js";
+import { write } from "/assets/shared/writes.js";
 
 /**
  * Open the dialog for one of a month's periods. `reload()` refreshes the Billing tab.
@@ -98,13 +110,8 @@ function reversalOf({ personId, entrySequence: sequence, reversed, amounts }, cl
     const error = errorLine();
     const reason = el("input", { required: true, maxlength: 400, autofocus: true });
     const send = attempting(error, async () => {
-      await ask("OperationsService/ReverseEntry", {
-        requestId: requestId(),
-        operatorId: viewerId(),
-        reason: reason.value,
-        personId,
-        sequence,
-      });
+      const request = { operatorId: viewerId(), reason: reason.value, personId, sequence };
+      await write("OperationsService/ReverseEntry", request, reason.form);
       dialog.close();
       close();
       await reload();
@@ -134,16 +141,26 @@ function paymentForm(month, period, close, reload) {
   const open = minorUnits(period.amounts.open);
   const whole = open < 0n ? -open : open;
   const error = errorLine();
-  const amount = el("input", { ...AMOUNT, placeholder: typedAmount(whole) });
+  const amount = el("input", { ...amountAttributes(), placeholder: typedAmount(whole) });
   const reference = el("input", { maxlength: 140, placeholder: month });
+  function readPart() {
+    if (!amount.value) return undefined;
+    const part = minorUnitsOf(amount.value);
+    if (BigInt(part) > 0n && BigInt(part) <= whole) return part;
+    throw new Error(gettext("Enter an amount above 0 and up to {amount}.", { amount: amountText(whole) }));
+  }
+  function confirmWriteOff(part) {
+    const loss = { name: nameOf(period), amount: amountText(part ?? whole) };
+    const question = el("p", {}, gettext("Write off {amount} for {name}? It will no longer be due.", loss));
+    return choose(gettext("Write off"), [question], { confirm: gettext("Confirm") });
+  }
   const send = (release) =>
     attempting(error, async () => {
       if (!form.reportValidity()) return;
-      const partMinorUnits = amount.value ? minorUnitsOf(amount.value) : undefined;
-      if (amount.value && !(BigInt(partMinorUnits) > 0n && BigInt(partMinorUnits) <= whole))
-        throw new Error(gettext("Enter an amount above 0 and up to {amount}.", { amount: amountText(whole) }));
+      const partMinorUnits = readPart();
+      if (release && !(await confirmWriteOff(partMinorUnits))) return;
       try {
-        await settle(month, [period], { partMinorUnits, reference: reference.value, release });
+        await settle(month, [period], { partMinorUnits, reference: reference.value, release }, form);
         close();
       } finally {
         await reload();

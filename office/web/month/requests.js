@@ -1,10 +1,11 @@
 // Requests for reading, exporting and settling a month.
 
-import { ask, requestId } from "/assets/shared/calls.js";
+import { ask } from "/assets/shared/calls.js";
 import { saveFile } from "/assets/shared/elements.js";
 import { monthName } from "/assets/shared/formats.js";
 import { gettext, language } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
+import { write } from "/assets/shared/writes.js";
 
 const PAGE_SIZE = 500;
 
@@ -52,7 +53,7 @@ export async function download(month, byJob, personId = "") {
  * @param {api.Period[]} openPeriods
  * @param {{ partMinorUnits?: string, reference?: string, release?: boolean, net?: boolean }} options
  */
-export async function settle(month, openPeriods, { partMinorUnits, reference, release, net } = {}) {
+export async function settle(month, openPeriods, { partMinorUnits, reference, release, net } = {}, form = null) {
   const periods = openPeriods.map(({ personId, account, amounts, lastSequence }) => ({
     personId,
     account,
@@ -61,9 +62,8 @@ export async function settle(month, openPeriods, { partMinorUnits, reference, re
     partMinorUnits,
   }));
   for (let start = 0; start < periods.length; start += PAGE_SIZE) {
-    /** @type {api.SettleMonthRequest} */
+    /** @type {Partial<api.SettleMonthRequest>} */
     const request = {
-      requestId: requestId(),
       operatorId: viewerId(),
       reason: monthName(month),
       month,
@@ -72,7 +72,7 @@ export async function settle(month, openPeriods, { partMinorUnits, reference, re
       net,
       periods: periods.slice(start, start + PAGE_SIZE),
     };
-    await ask("OperationsService/SettleMonth", request).catch((problem) => {
+    await write("OperationsService/SettleMonth", request, form).catch((problem) => {
       throw problem.code === "failed_precondition"
         ? new Error(
             gettext(

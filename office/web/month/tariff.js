@@ -1,13 +1,15 @@
 // Dialogs for editing the market's tariffs and hourly wage, and for giving a client a custom tariff.
+
 import { typedAmount } from "/assets/month/amounts.js";
 import { policyPreview } from "/assets/month/policy_preview.js";
 import { tariffEditor } from "/assets/month/tariff_editor.js";
-import { ask, loadMarket, loadZones, requestId } from "/assets/shared/calls.js";
+import { ask, loadMarket, loadZones } from "/assets/shared/calls.js";
 import { attempting, badge, button, el, errorLine, field, openDialog, toast } from "/assets/shared/elements.js";
 import { epoch, seconds, span, when } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
-import { AMOUNT, market, minorUnitsOf } from "/assets/shared/money.js";
+import { amountAttributes, market, minorUnitsOf } from "/assets/shared/money.js";
 import { viewerId } from "/assets/shared/session.js";
+import { write } from "/assets/shared/writes.js";
 
 const KINDS = { JOB_KIND_RIDE: gettext("Rides"), JOB_KIND_DELIVERY: gettext("Deliveries") };
 const OWN = {
@@ -27,11 +29,11 @@ async function zoneNames() {
   return [...new Set(features.map(({ properties }) => properties?.name).filter(Boolean))];
 }
 
-/** Open and return a form dialog. `save()` resolves to a confirmation message, or to "" to keep the dialog open. */
+/** Open and return a form dialog. `save(form)` resolves to a confirmation message, or to "" to keep the dialog open. */
 function openForm(title, hint, content, version, save) {
   const error = errorLine();
   const onsubmit = attempting(error, async () => {
-    const done = await save();
+    const done = await save(form);
     if (!done) return;
     dialog.close();
     toast(done);
@@ -88,26 +90,30 @@ export async function openTariff(clientId) {
     "Prices are in {currency}, include tax and apply to new jobs. Courier pay is still set by the policy.",
     { currency: market.currency.code },
   );
-  openForm(title, hint, content, tariff.version, async () => {
-    await ask("OperationsService/SetClientTariff", {
-      requestId: requestId(),
+  openForm(title, hint, content, tariff.version, async (form) => {
+    const request = {
       operatorId: viewerId(),
       reason: reason.value,
       clientId,
       fares: editors.filter(({ element }) => !element.disabled).map(({ read }) => read()),
       clearFares: true,
-    });
+      basedOnVersion: tariff.version ?? 0,
+    };
+    await write("OperationsService/SetClientTariff", request, form);
     return gettext("Tariff saved.");
   });
 }
 
 /** Return the policy to edit. Publishing replaces an announced policy, so keep its changes and any later start date. */
-async function latestPolicy() {
-  const { policy, announced } = await ask("OversightService/GetPolicy");
+export async function latestPolicy() {
+  const { policy, announced, announcedChange } = await ask("OversightService/GetPolicy");
   const notice = seconds(policy.noticePeriod);
   const isLater = announced && epoch(announced.effectiveTime) > market.time + notice + 60;
-  return { policy: announced?.policy ?? policy, notice, effectiveTime: isLater ? announced.effectiveTime : undefined };
+  const effectiveTime = isLater ? announced.effectiveTime : undefined;
+  return { policy: announced?.policy ?? policy, notice, effectiveTime, pending: announcedChange?.differences ?? [] };
 }
+
+export const pendingNote = () => gettext("The pending changes are included, and take effect at the same time.");
 
 /** Open a form that publishes the result of `read()` as the policy's `name` field. `edited` comes from latestPolicy. */
 function openPolicyForm({ title, hint, content, name, read }, edited, onPublished) {
@@ -117,27 +123,31 @@ function openPolicyForm({ title, hint, content, name, read }, edited, onPublishe
     : gettext("Changes take effect immediately.");
   const preview = policyPreview();
   let previewed = "";
-  const dialog = openForm(title, `${hint} ${start}`, [...content, preview.element], null, async () => {
-    const { policy, effectiveTime } = await latestPolicy();
-    const draft = { ...policy, [name]: read() };
-    if (previewed !== JSON.stringify(draft)) {
-      previewed = JSON.stringify(draft);
-      if (await preview.show(draft)) {
-        if (previewed) submit.textContent = gettext("Publish"); // unless an edit has cancelled the preview
-        preview.element.scrollIntoView({ block: "center" });
-        return "";
+  const shown = JSON.stringify(read());
+  const dialog = openForm(
+    title,
+    `${hint} ${start} ${edited.pending.length ? pendingNote() : ""}`,
+    [...content, preview.element],
+    null,
+    async (form) => {
+      if (JSON.stringify(read()) === shown) throw new Error(gettext("Nothing changes."));
+      const { policy, effectiveTime } = await latestPolicy();
+      const draft = { ...policy, [name]: read() };
+      if (previewed !== JSON.stringify(draft)) {
+        previewed = JSON.stringify(draft);
+        if (await preview.show(draft)) {
+          if (previewed) submit.textContent = gettext("Publish"); // unless an edit has cancelled the preview
+          preview.element.scrollIntoView({ block: "center" });
+          return "";
+        }
       }
-    }
-    const response = await ask("OversightService/SetPolicy", {
-      requestId: requestId(),
-      operatorId: viewerId(),
-      policy: draft,
-      basedOn: { ...policy, [name]: edited.policy[name] },
-      effectiveTime,
-    });
-    onPublished();
-    return gettext("Published. It takes effect at {time}.", { time: when(response.effectiveTime) });
-  });
+      const basedOn = { ...policy, [name]: edited.policy[name] };
+      const request = { operatorId: viewerId(), policy: draft, basedOn, effectiveTime };
+      const response = await write("OversightService/SetPolicy", request, form);
+      onPublished();
+      return gettext("Published. It takes effect at {time}.", { time: when(response.effectiveTime) });
+    },
+  );
   const submit = dialog.querySelector("button.primary");
   dialog.addEventListener("close", preview.clear);
   dialog.addEventListener("input", () => {
@@ -165,7 +175,12 @@ export async function openMarketTariff(name, onPublished) {
 export async function openMarketWage(onPublished) {
   const edited = await latestPolicy();
   const { employment } = edited.policy;
-  const wage = el("input", { ...AMOUNT, required: true, autofocus: true, value: typedAmount(employment?.hourlyWage) });
+  const wage = el("input", {
+    ...amountAttributes(),
+    required: true,
+    autofocus: true,
+    value: typedAmount(employment?.hourlyWage),
+  });
   const label = gettext("Gross hourly wage in {currency}", { currency: market.currency.code });
   const form = {
     title: gettext("Edit wage"),

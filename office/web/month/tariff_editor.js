@@ -4,7 +4,7 @@ import { ask } from "/assets/shared/calls.js";
 import { button, choice, el, field, iconButton, table } from "/assets/shared/elements.js";
 import { distance, minutes, seconds } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
-import { AMOUNT, market, minorUnitsOf, money } from "/assets/shared/money.js";
+import { amountAttributes, market, minorUnitsOf, money } from "/assets/shared/money.js";
 
 const PAUSE_MS = 250;
 const DELIVERY = "JOB_KIND_DELIVERY";
@@ -12,7 +12,7 @@ const DELIVERY = "JOB_KIND_DELIVERY";
 // Field types. Each defines how to create a control for a value, and how to parse the control's text.
 const numberInput = (value, max, step) => el("input", { type: "number", min: 0, max, step, required: true, value });
 const MONEY = {
-  create: (value) => el("input", { ...AMOUNT, required: true, value: typedAmount(value) }),
+  create: (value) => el("input", { ...amountAttributes(), required: true, value: typedAmount(value) }),
   read: minorUnitsOf,
 };
 const COUNT = { create: (value = 0) => numberInput(value, 50_000, 1), read: Number };

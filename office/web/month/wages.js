@@ -1,6 +1,7 @@
 // A month's hours and gross wages, and the dialogs for correcting timesheets.
+
 import { amountText, framed, nameOf } from "/assets/month/amounts.js";
-import { ask, requestId } from "/assets/shared/calls.js";
+import { ask } from "/assets/shared/calls.js";
 import {
   attempting,
   badge,
@@ -16,6 +17,7 @@ import { epoch, localTime, monthAfter, monthName, seconds, timestamp, typedTime 
 import { gettext } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
 import { hoursText, shiftTimes, timesheet } from "/assets/shared/timesheet.js";
+import { write } from "/assets/shared/writes.js";
 
 /**
  * Create the wages table, or return an empty string if there are no wages. `reload()` refreshes the Billing tab.
@@ -50,13 +52,21 @@ export function openTimesheet(person, month = "", changed = () => {}) {
   const [body, error] = [el("div", { class: "stack" }), errorLine()];
   // Prefill the form with the times that the courier's phone reported.
   const correct = (shift) => () =>
-    openCorrection(person.personId, { ...shift, ...shift.claim }, (saved) => Promise.all([show(saved), changed()]));
+    openCorrection(
+      person.personId,
+      { ...shift, ...shift.claim },
+      () => isCurrent(shift),
+      (saved) => Promise.all([show(saved), changed()]),
+    );
+  const loadSheet = () => ask("PayService/GetTimesheet", { courierId: person.personId, month });
+  const isCurrent = async (shift) =>
+    !shift.endTime || (await loadSheet()).rows?.some((row) => JSON.stringify(row.shift) === JSON.stringify(shift));
   const show = (chosen) => {
     month = chosen;
     return load();
   };
   const load = attempting(error, async () => {
-    const sheet = await ask("PayService/GetTimesheet", { courierId: person.personId, month });
+    const sheet = await loadSheet();
     const earlier = iconButton("back", gettext("Previous month"), () => show(monthAfter(sheet.month, -1)));
     const later = iconButton("next", gettext("Next month"), () => show(monthAfter(sheet.month, 1)));
     body.replaceChildren(
@@ -75,9 +85,10 @@ export function openTimesheet(person, month = "", changed = () => {}) {
 /**
  * @param {string} courierId
  * @param {api.Shift} shift
+ * @param {() => Promise<boolean>} isCurrent
  * @param {(month: string) => Promise<unknown>} done Called with the month of the saved shift.
  */
-function openCorrection(courierId, shift, done) {
+function openCorrection(courierId, shift, isCurrent, done) {
   const [start, end] = [shift.startTime, shift.endTime].map((time) =>
     el("input", { type: "datetime-local", required: true, value: time ? localTime(epoch(time)).slice(0, 16) : "" }),
   );
@@ -88,8 +99,7 @@ function openCorrection(courierId, shift, done) {
   const timeOf = (input, time) => (stays(input) ? time : timestamp(typedTime(input.value)));
   const onsubmit = attempting(error, async () => {
     const startTime = timeOf(start, shift.startTime);
-    await ask("OperationsService/CorrectShift", {
-      requestId: requestId(),
+    const request = {
       operatorId: viewerId(),
       reason: reason.value,
       courierId,
@@ -97,7 +107,8 @@ function openCorrection(courierId, shift, done) {
       startTime,
       endTime: end.value === start.value ? startTime : timeOf(end, shift.endTime),
       breaks: stays(breaks) ? shift.breaks : `${Number(breaks.value) * 60}s`,
-    });
+    };
+    await write("OperationsService/CorrectShift", request, form, isCurrent);
     dialog.close();
     await done(start.value.slice(0, 7));
   });

@@ -1,12 +1,14 @@
 // What a client can do after a ride: tip, rate, and contest the fare.
+
 import { violationsOf } from "/assets/orders/fields.js";
-import { ask, requestId } from "/assets/shared/calls.js";
+import { ask } from "/assets/shared/calls.js";
 import { contested, contestForm } from "/assets/shared/decision.js";
 import { attempting, button, el, errorLine, field, openDialog, toast } from "/assets/shared/elements.js";
 import { epoch, seconds } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
-import { AMOUNT, market, minorUnitsOf } from "/assets/shared/money.js";
+import { amountAttributes, market, minorUnitsOf } from "/assets/shared/money.js";
 import { ratingForm } from "/assets/shared/ride.js";
+import { write } from "/assets/shared/writes.js";
 
 const LATEST_DECISIONS = 100;
 
@@ -16,13 +18,12 @@ function refuse(problem) {
 
 /** @param {api.Job} ride */
 function openTip({ jobId, clientId }, done) {
-  const id = requestId(); // reuse the ID, so that a retry doesn't tip twice
-  const amount = el("input", { ...AMOUNT, required: true, autofocus: true });
+  const amount = el("input", { ...amountAttributes(), required: true, autofocus: true });
   const error = errorLine();
   const onsubmit = attempting(error, async () => {
     const minorUnits = minorUnitsOf(amount.value);
     if (minorUnits === "0") throw new Error(gettext("Enter an amount above 0."));
-    await ask("PayService/AddTip", { requestId: id, clientId, jobId, minorUnits }).catch(refuse);
+    await write("PayService/AddTip", { clientId, jobId, minorUnits }, form).catch(refuse);
     dialog.close();
     await done();
   });
@@ -42,11 +43,10 @@ function openTip({ jobId, clientId }, done) {
 
 /** @param {api.Job} ride */
 function openRating({ jobId, clientId }) {
-  const id = requestId();
   const form = ratingForm(async (rating) => {
-    /** @type {api.RateJobRequest} */
-    const request = { requestId: id, jobId, rater: "ACTOR_CLIENT", raterId: clientId, ...rating };
-    await ask("RatingService/RateJob", request).catch(refuse);
+    /** @type {Partial<api.RateJobRequest>} */
+    const request = { jobId, rater: "ACTOR_CLIENT", raterId: clientId, ...rating };
+    await write("RatingService/RateJob", request, form).catch(refuse);
     dialog.close();
     toast(gettext("Thank you for your rating."));
   });

@@ -107,10 +107,10 @@ export class ColumnChoices {
  * Create a line for each of a row's parsed times and amounts, and for its client unless that is `usualClientId`.
  * @param {api.ImportedRow} row
  */
-export function understood({ spec, clientId }, usualClientId) {
+export function understood({ spec, clientId, clientName }, usualClientId) {
   const { load = {}, collectMinorUnits } = spec;
   const values = {
-    client: clientId !== usualClientId && clientId,
+    client: clientId !== usualClientId && (clientName ?? clientId),
     pickup_after: bookedTimeOf(spec) ? shortTime(spec.pickupAfter) : gettext("now"),
     pickup_before: shortTime(spec.pickupBefore),
     deliver_after: shortTime(spec.dropoffAfter),

@@ -1,13 +1,14 @@
 // Order form support for editing a job or ordering it again.
-import { reasonOf } from "/assets/orders/fields.js";
+
 import { wordsOf } from "/assets/orders/words.js";
-import { ask, requestId } from "/assets/shared/calls.js";
+import { ask, reasonOf, requestId } from "/assets/shared/calls.js";
 import { el, field } from "/assets/shared/elements.js";
 import { capital } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { market, money, moneyOf } from "/assets/shared/money.js";
 import { viewerId } from "/assets/shared/session.js";
 import { BETWEEN, dropoffOf, latestAttempt, routeOf } from "/assets/shared/stops.js";
+import { write } from "/assets/shared/writes.js";
 
 /** @type {(keyof api.Job)[]} */
 const OF_JOB = ["kind", "vendorId", "goods", "paysCash", "vehicleTypes", "skills"];
@@ -76,6 +77,7 @@ export class JobEdit {
     const { change } = await ask("JobService/QuoteChange", {
       requestId: requestId(),
       jobId: this.job.jobId,
+      basedOn: /** @type {api.JobSpec} */ (orderOf(this.job, false)),
       ...request,
     }).catch((problem) => {
       if (reasonOf(problem) === "NO_CHANGE") return {};
@@ -91,6 +93,8 @@ export class JobEdit {
       fee && gettext("Cancelling the reservation costs {price}.", { price: money(fee, market.currency) }),
       change.needsAnswer && words.needsAnswer,
       change.releasesCourier && words.releases,
+      change.endsReservation && words.endsReservation,
+      change.keepsOtherChanges && gettext("Someone else has changed this job in the meantime. Their changes are kept."),
       ...(change.delays ?? []).map((delay) => `${capital(delay)}.`),
     ];
     return { ...change.after, change, notes: notes.filter(Boolean).join(" ") };
@@ -100,14 +104,14 @@ export class JobEdit {
    * Apply a quoted change and return the response. The user must already have seen any delays that it causes.
    * @param {api.QuoteChangeResponse} response
    */
-  async accept({ change }, id) {
+  async accept({ change }, form) {
     if (!change) throw new Error(gettext("Nothing has changed."));
-    return await ask("JobService/ChangeJob", {
-      requestId: id,
+    const request = {
       ...picked(this.job, ["jobId", "clientId"]),
       changeId: change.changeId,
       ...(change.byOperator && { reason: this.reason.value, acceptLate: Boolean(change.delays) }),
-    });
+    };
+    return await write("JobService/ChangeJob", request, form);
   }
 }
 

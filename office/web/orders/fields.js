@@ -1,6 +1,6 @@
 // Shared form components: the client, address and job kind fields, and error messages.
 import { combobox } from "/assets/orders/combobox.js";
-import { ask, detailOf, requestId } from "/assets/shared/calls.js";
+import { ask, descriptionOf, detailOf, reasonOf, requestId } from "/assets/shared/calls.js";
 import { choice, el, field, PHONE } from "/assets/shared/elements.js";
 import { placeName } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
@@ -29,6 +29,7 @@ const SENTENCES = {
   BAD_GOODS: gettext("Enter “meal”, “express” or “parcel”, or leave it blank."),
   BAD_CLIENT: gettext("Enter an existing client’s name or ID, or match this column to a different field above."),
   BAD_PROOF: gettext("Enter “code”, “photo” or “signature”, or leave it blank."),
+  EDIT_CONFLICT: gettext("This has changed since you opened it. Close it, and check the new values."),
   ALREADY_RATED: gettext("You have already rated this ride."),
   REFERENCE_REPEATED: gettext(
     "These rows share a reference but have different values here. Correct one, or give each order its own reference.",
@@ -37,15 +38,16 @@ const SENTENCES = {
 export const sentenceOf = (reason, fallback) =>
   SENTENCES[reason] ?? `${fallback.charAt(0).toUpperCase()}${fallback.slice(1)}`;
 
-export const reasonOf = (problem) => detailOf(problem, "ErrorInfo").reason;
-
 /**
  * Return [field path, message] for each violation in a failed RPC. The path is empty if the error doesn't refer to a
  * field.
  */
 export const violationsOf = (problem) =>
   (detailOf(problem, "BadRequest").fieldViolations ?? [{ description: problem.message }]).map(
-    ({ field: path = "", description }) => [path, sentenceOf(reasonOf(problem), description)],
+    ({ field: path = "", description }) => [
+      path,
+      sentenceOf(reasonOf(problem), descriptionOf({ field: path, description })),
+    ],
   );
 
 // --- Places

@@ -1,4 +1,5 @@
 // The order form, used by operators and clients. It shows the price before placing or changing a job.
+
 import { typedAmount } from "/assets/month/amounts.js";
 import { changeSentence, JobEdit, orderOf } from "/assets/orders/edit.js";
 import {
@@ -44,11 +45,14 @@ import {
 } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { lineOf, StreetMap, stopClass } from "/assets/shared/map.js";
-import { AMOUNT, market, minorUnitsOf, money, moneyOf } from "/assets/shared/money.js";
+import { amountAttributes, market, minorUnitsOf, money, moneyOf } from "/assets/shared/money.js";
 import { bookedTimeOf, dropoffOf, duePickupOf, stopName } from "/assets/shared/stops.js";
+import { write } from "/assets/shared/writes.js";
 
 const MAX_STOPS = 8;
 const PAUSE_MS = 250;
+// A time that is earlier than the one before it is on the next day, if that is at most this much later.
+const OVERNIGHT_S = 12 * 3600;
 const TIMES = ["pickupAfter", "pickupBefore", "dropoffAfter", "dropoffBefore"];
 
 /**
@@ -184,8 +188,7 @@ class OrderForm {
   #map = null;
   #dialog = null;
   #timer = 0;
-  // The last price shown to the user, and the pending placement request. A retry reuses that request, so that only one
-  // job is placed.
+  // The last price shown to the user, and the quote that is being accepted. A retry accepts the same quote.
   #priced = null;
   #placing = null;
   #pickupIsUsual = false;
@@ -225,8 +228,8 @@ class OrderForm {
       dropoffAfter: time(),
       dropoffBefore: time(),
       reference: input({ maxlength: 64, autocomplete: "off" }),
-      collectMinorUnits: input(AMOUNT),
-      agreedFareMinorUnits: input(AMOUNT),
+      collectMinorUnits: input(amountAttributes()),
+      agreedFareMinorUnits: input(amountAttributes()),
       goods: goodsChoice(gettext("Default")),
       proof: choice({}, [
         ["", gettext("none")],
@@ -571,7 +574,7 @@ class OrderForm {
     const load = this.#load();
     for (const { name, unit } of amountsOf(this.#kind))
       this.amounts[name].placeholder = unit > 1 ? "" : String(load[name]);
-    this.agreedFare.hidden = [this.client.element.hidden, this.edit, this.repeat.isOn].some(Boolean);
+    this.agreedFare.hidden = [this.client.element.hidden, this.edit].some(Boolean);
     this.addStop.hidden = this.#stops.length >= MAX_STOPS + 2;
     this.rememberLine.hidden =
       Boolean(this.edit) ||
@@ -668,12 +671,26 @@ class OrderForm {
   }
 
   /** Return the timestamp of `clock` on the selected day. It replaces `ordered`, which may be on a later day. */
-  #time(ordered, clock = clockOf(ordered)) {
-    const day = this.#firstDay();
+  #time(ordered, clock = clockOf(ordered), day = this.#firstDay()) {
     if (!clock) return undefined;
     if (clock === clockOf(ordered) && day === this.#day) return ordered;
     const laterS = ordered ? Math.max(epoch(localDate(epoch(ordered))) - epoch(this.#day), 0) : 0;
     return timestamp(typedTime(`${timestamp(epoch(day) + laterS).slice(0, 10)}T${clock}`));
+  }
+
+  /** Return the entered times. Deliver by 00:30 after a pickup at 23:30 means the next day. */
+  #times(order) {
+    const nextDay = timestamp(epoch(this.#firstDay()) + 86_400).slice(0, 10);
+    const times = {};
+    let start = 0;
+    for (const name of TIMES) {
+      const time = this.#time(order[name], this.inputs[name].value);
+      const earlyS = (start || (name.endsWith("Before") ? market.time : 0)) - epoch(time);
+      const isOvernight = time && time !== order[name] && earlyS >= 86_400 - OVERNIGHT_S;
+      times[name] = isOvernight ? this.#time(undefined, this.inputs[name].value, nextDay) : time;
+      if (time && name.endsWith("After")) start = epoch(times[name]);
+    }
+    return times;
   }
 
   #agreedMinorUnits() {
@@ -711,10 +728,11 @@ class OrderForm {
         place,
         after: this.#time(ordered.after),
         before: this.#time(ordered.before),
-        details: withTexts ? { ...ordered.details, instructions: text(notes) } : undefined,
+        details:
+          withTexts && (ordered.details || text(notes)) ? { ...ordered.details, instructions: text(notes) } : undefined,
       })),
     };
-    for (const name of TIMES) spec[name] = this.#time(order[name], inputs[name].value);
+    Object.assign(spec, this.#times(order));
     spec.load = { ...order.load, ...this.#load() };
     if (this.#kind === RIDE) spec.paysCash = this.payment.value === "car";
     else
@@ -745,6 +763,7 @@ class OrderForm {
     const isRide = this.#kind === RIDE;
     const booked = isRide && inputs[this.when.value];
     const start = isRide ? booked || this.when : inputs.pickupAfter;
+    const agreed = inputs.agreedFareMinorUnits;
     return [
       !this.client.profile && [this.client.input, gettext("Choose a client from the list.")],
       ...this.#stops.map(
@@ -753,6 +772,12 @@ class OrderForm {
       this.repeat.isOn && !this.#bookedClock() && [start, gettext("Enter a time for the recurring order.")],
       isLater && !booked && !this.repeat.isOn && !this.#bookedClock() && [start, sentenceOf("NO_START")],
       booked && !booked.value && !this.repeat.isOn && [booked, gettext("Enter a time.")],
+      agreed.value &&
+        this.repeat.isOn && [
+          agreed,
+          gettext("Recurring orders follow the tariff. Clear the agreed price, or give the client custom prices."),
+        ],
+      agreed.value && !/[1-9]/.test(agreed.value) && [agreed, gettext("Enter an amount above 0.")],
       ...[this.client.phone, this.repeat.until, ...this.#controls()].map(
         (input) => !input.validity.valid && isShown(input) && [input, input.title || input.validationMessage],
       ),
@@ -800,7 +825,7 @@ class OrderForm {
     try {
       if (!problems.length) await (this.repeat.isOn ? this.#saveSeries() : this.#placeAtShownPrice());
     } catch (problem) {
-      if (problem.status < 500) this.#placing = null; // after other errors, the job may have been placed
+      if (problem.status) this.#placing = null; // the server has rejected the quote
       problems = this.#refused(problem);
     }
     if (!this.#dialog.open) return;
@@ -814,7 +839,7 @@ class OrderForm {
 
   async #saveSeries() {
     await this.#saveClient();
-    await this.repeat.save(this.#request(true));
+    await this.repeat.save(this.#request(true), this.submit.form);
     this.#dialog.close();
     toast(gettext("Recurring order saved."));
     this.placed();
@@ -828,7 +853,7 @@ class OrderForm {
     if (this.#placing?.key !== key) {
       const quote = await this.#askPrice(request);
       this.#showPrice(quote);
-      this.#placing = { key, requestId: requestId(), quote };
+      this.#placing = { key, quote };
       const price = moneyOf(quote.fare.total);
       if (this.#priced !== displayedPrice)
         throw new Error(
@@ -838,9 +863,9 @@ class OrderForm {
         );
     }
     await this.#saveClient();
-    const { quote, requestId: id } = this.#placing;
-    const { job } = await (this.edit?.accept(quote, id) ??
-      ask("JobService/PlaceJob", { requestId: id, clientId: request.clientId, quoteId: quote.quoteId }));
+    const { quote } = this.#placing;
+    const { job } = await (this.edit?.accept(quote, this.submit.form) ??
+      write("JobService/PlaceJob", { clientId: request.clientId, quoteId: quote.quoteId }, this.submit.form));
     this.#dialog.close();
     this.placed(job, quote);
   }

@@ -1,12 +1,14 @@
 // Spreadsheet import for operators and clients. It previews the rows with their errors, then places the jobs.
+
 import { ColumnChoices, differenceLine, understood } from "/assets/orders/columns.js";
 import { AddressField, ClientField, kindChoice, sentenceOf, violationsOf } from "/assets/orders/fields.js";
 import { ask, loadMarket, requestId } from "/assets/shared/calls.js";
 import { attempting, badge, button, el, errorLine, icon, openDialog, table, toast } from "/assets/shared/elements.js";
-import { placeName } from "/assets/shared/formats.js";
+import { jobState, placeName } from "/assets/shared/formats.js";
 import { gettext, language, ngettext } from "/assets/shared/language.js";
 import { market, minorUnits, money, moneyOf, sum } from "/assets/shared/money.js";
 import { viewerId } from "/assets/shared/session.js";
+import { write } from "/assets/shared/writes.js";
 
 const MAX_FILE_BYTES = 512 * 1024;
 const [SKIPPED, MISSING] = ["SKIPPED", "MISSING"].map((name) => `IMPORT_STATUS_${name}`);
@@ -112,9 +114,21 @@ function warningOf({ status, wasEdited, isMoved, spec, similarNumber: number }) 
       number,
     });
   if (status === DIFFERS && wasEdited)
-    return gettext("This job was edited after it was imported. Tick the row to use the file’s version.");
+    return gettext("This job was entered or edited by hand. Tick the row to use the file’s version.");
   return null;
 }
+
+/** @param {api.ImportedRow} row */
+const wasCalledOff = (row) => ["JOB_STATE_CANCELLED", "JOB_STATE_EXPIRED"].includes(row.jobState);
+
+/** @param {api.ImportedRow} row */
+const repeatedLabel = (row) =>
+  wasCalledOff(row)
+    ? [`#${row.number} ${jobState({ state: row.jobState })[0]}`, "warn"]
+    : [gettext("already imported as #{number}", { number: row.number ?? "" })];
+
+/** @param {api.ImportedRow} row */
+const priceOf = (row) => (row.fare && !wasCalledOff(row) ? moneyOf(row.fare) : "");
 
 class Import {
   // The base64 file content, the user's chosen places by row, and the rows from the latest response.
@@ -139,7 +153,7 @@ class Import {
       this.#check();
     });
     this.pickup = new AddressField(gettext("Default pickup"), () => {
-      if (this.pickup.place) this.#check(true);
+      if (this.pickup.place) this.#check();
     });
     const kinds = kindChoice(policy);
     this.kind = kinds.select;
@@ -249,6 +263,7 @@ class Import {
       content: this.#content,
       preview,
       kind: /** @type {api.JobKind} */ (this.kind.value),
+      defaultPickup: this.pickup.place ?? undefined,
       columns: this.columns.chosen,
       choices: [...this.#choices.values()],
       // Apply changes only for rows whose differences the user has seen and left ticked.
@@ -288,8 +303,8 @@ class Import {
     }
   }
 
-  /** Preview the file. If `savePickup` is set, save the usual pickup first. */
-  async #check(savePickup = false) {
+  /** Preview the file. */
+  async #check() {
     this.#checking?.abort();
     this.#checking = new AbortController();
     const { signal } = this.#checking;
@@ -297,7 +312,6 @@ class Import {
     this.error.textContent = this.#content && !profile ? gettext("Choose a client from the list.") : "";
     this.submit.disabled = true;
     try {
-      if (profile && savePickup) await this.client.save(this.pickup.place);
       if (profile && this.#content) await this.#send(true, signal);
       else {
         this.progress.hidden = true;
@@ -313,7 +327,10 @@ class Import {
   async #place() {
     this.settings.disabled = this.result.inert = true;
     try {
-      await this.client.save();
+      const { place } = this.pickup;
+      await this.client.save(
+        JSON.stringify(place) === JSON.stringify(this.client.profile.place) ? undefined : (place ?? undefined),
+      );
       const deleted = this.#rows.filter((row) => this.#isToCancel(row));
       await this.#send(false);
       for (const row of deleted) await this.#cancel(row);
@@ -330,10 +347,10 @@ class Import {
    * @param {api.ImportedRow} row
    */
   async #cancel({ jobId, clientId }) {
-    const request = { requestId: requestId(), reason: gettext("The order is no longer in the file") };
-    if (clientId === viewerId()) await ask("JobService/CancelJob", { ...request, clientId, jobId });
+    const request = { reason: gettext("The order is no longer in the file") };
+    if (clientId === viewerId()) await write("JobService/CancelJob", { ...request, clientId, jobId });
     else {
-      const { results } = await ask("OperationsService/Intervene", {
+      const { results } = await write("OperationsService/Intervene", {
         ...request,
         operatorId: viewerId(),
         kind: "INTERVENTION_KIND_CANCEL_JOB",
@@ -465,7 +482,7 @@ class Import {
 
   /** @param {api.ImportedRow} row */
   #cells(row) {
-    const { spec, error, fare, number = "" } = row;
+    const { spec, error, number = "" } = row;
     const dropoff = spec?.dropoff ?? {};
     const { contactName, phone } = spec?.content?.dropoff ?? {};
     const isCancelled = this.#cancelled.has(row.jobId);
@@ -479,7 +496,7 @@ class Import {
       [ASKED]: [gettext("waiting for courier"), "info"],
       [NEW]: [gettext("new"), "info"],
       [PLACED]: [gettext("placed as #{number}", { number }), "good"],
-      [ALREADY]: [gettext("already imported as #{number}", { number })],
+      [ALREADY]: repeatedLabel(row),
     };
     const where = el(
       "div",
@@ -495,7 +512,7 @@ class Import {
       spec?.reference ?? "",
       where,
       [NEW, PLACED].includes(row.status) ? understood(row, this.client.profile?.personId) : this.#changes(row),
-      [fare ? moneyOf(fare) : "", "number"],
+      [priceOf(row), "number"],
       badge(...(results[row.status] ?? [gettext("error"), "bad"])),
     ];
   }

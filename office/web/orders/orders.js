@@ -1,4 +1,5 @@
 // The /orders page, which lists a client's own jobs and the actions available for each.
+
 import { afterRideButtons } from "/assets/orders/after_ride.js";
 import { changeSentence } from "/assets/orders/edit.js";
 import { DELIVERY } from "/assets/orders/fields.js";
@@ -8,7 +9,7 @@ import { programSection } from "/assets/orders/program.js";
 import { seriesButton } from "/assets/orders/series.js";
 import { feeSentence, priceLabel, RIDE, wordsOf } from "/assets/orders/words.js";
 import { describeLoad } from "/assets/shared/amounts.js";
-import { ask, feed, loadMarket, requestId } from "/assets/shared/calls.js";
+import { ask, feed, loadMarket } from "/assets/shared/calls.js";
 import {
   $,
   attempting,
@@ -29,6 +30,7 @@ import { gettext } from "/assets/shared/language.js";
 import { market, money, moneyOf } from "/assets/shared/money.js";
 import { billOf, describeVehicle, totalOf } from "/assets/shared/ride.js";
 import { dropoffOf, duePickupOf, labelStop, routeOf, stopFailure, stopName } from "/assets/shared/stops.js";
+import { write } from "/assets/shared/writes.js";
 
 const FEE_REFRESH_MS = 5000;
 const states = (names) => names.split(" ").map((name) => `JOB_STATE_${name}`);
@@ -176,7 +178,7 @@ function openJob(jobId) {
   const afterRide = el("div", { class: "buttons end" });
   const actions = el("div", { class: "buttons end" });
   const ready = attempting(error, async () => {
-    await ask("JobService/ReportReady", { requestId: requestId(), reporterId: clientId, jobId });
+    await write("JobService/ReportReady", { reporterId: clientId, jobId });
     await load();
   });
   const cancel = attempting(error, () => confirmCancel(job));
@@ -294,7 +296,6 @@ function proofImage(jobId, sha256) {
 /** @param {api.Job} job */
 async function confirmCancel({ jobId, number }) {
   const error = errorLine();
-  const id = requestId();
   const fee = el("p");
   async function showFee() {
     const response = await ask("JobService/GetJob", { jobId, withCancellationFee: true });
@@ -306,7 +307,7 @@ async function confirmCancel({ jobId, number }) {
     await showFee();
     if (confirm.hidden) return;
     if (fee.textContent !== shown) throw new Error(gettext("The fee has changed. Please confirm again."));
-    await ask("JobService/CancelJob", { requestId: id, clientId, jobId });
+    await write("JobService/CancelJob", { clientId, jobId });
     await load();
     for (const open of document.querySelectorAll("dialog")) open.close();
     toast(gettext("Job #{number} cancelled.", { number }));

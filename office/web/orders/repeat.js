@@ -1,10 +1,11 @@
 // The order form's Repeat section, which turns an order into a series.
-import { ask, requestId } from "/assets/shared/calls.js";
+
 import { el, field } from "/assets/shared/elements.js";
 import { epoch, localDate } from "/assets/shared/formats.js";
 import { gettext, locale } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
 import { bookedTimeOf } from "/assets/shared/stops.js";
+import { write } from "/assets/shared/writes.js";
 
 const DAYS = ["MO", "TU", "WE", "TH", "FR", "SA", "SU"];
 const WEEKLY = /^FREQ=WEEKLY;BYDAY=([A-Z,]+)(?:;UNTIL=(\d{4})(\d\d)(\d\d))?$/;
@@ -44,9 +45,6 @@ export const cancelledDates = ({ used = [] }) =>
   used.filter(({ outcome }) => outcome === "PICKUP_OUTCOME_CANCELLED").map(({ date }) => date);
 
 export class Repeat {
-  // The last request. A retry reuses its ID, so that only one series is created.
-  #sent = null;
-
   /**
    * `series` is the series being edited, if any.
    * @param {api.JobSeries} series
@@ -69,11 +67,14 @@ export class Repeat {
     const hint = series
       ? gettext("Jobs that were already placed won’t change. You can edit them individually.")
       : gettext("Starts on the day selected above. Each job is placed and priced one day in advance.");
+    const ends =
+      series?.pin?.agreed &&
+      el("p", { class: "notice warn" }, gettext("After a change, the courier has to agree again."));
     this.element = el(
       "details",
       { open: Boolean(series), onchange: changed },
       el("summary", {}, gettext("Repeat")),
-      el("div", { class: "stack" }, ...rule, el("p", { class: "quiet" }, hint)),
+      el("div", { class: "stack" }, ...rule, el("p", { class: "quiet" }, hint), ends),
     );
   }
 
@@ -103,12 +104,10 @@ export class Repeat {
    * Create or change the series.
    * @param {Partial<api.CreateSeriesRequest>} request
    */
-  async save({ clientId, spec }) {
-    /** @type {Partial<api.ChangeSeriesRequest>} */
-    const request = { clientId, spec, seriesId: this.series?.seriesId, recurrence: this.#recurrence() };
-    const key = JSON.stringify(request);
-    if (this.#sent?.key !== key) this.#sent = { key, id: requestId() };
-    const method = this.series ? "JobService/ChangeSeries" : "JobService/CreateSeries";
-    await ask(method, { requestId: this.#sent.id, ...request });
+  async save({ clientId, spec }, form) {
+    const request = { clientId, spec, recurrence: this.#recurrence() };
+    if (!this.series) return await write("JobService/CreateSeries", request, form);
+    const { seriesId, spec: basedOn, recurrence: basedOnRecurrence } = this.series;
+    return await write("JobService/ChangeSeries", { ...request, seriesId, basedOn, basedOnRecurrence }, form);
   }
 }

@@ -1,14 +1,16 @@
 // The list of recurring orders, where a client or an operator can skip a day, edit a series or end it.
+
 import { openSeriesForm } from "/assets/orders/form.js";
 import { cancelledDates, dateName, ruleText } from "/assets/orders/repeat.js";
 import { feeSentence } from "/assets/orders/words.js";
-import { ask, requestId } from "/assets/shared/calls.js";
-import { attempting, badge, button, el, errorLine, openDialog, showItems } from "/assets/shared/elements.js";
+import { ask } from "/assets/shared/calls.js";
+import { attempting, badge, button, choose, el, errorLine, openDialog, showItems } from "/assets/shared/elements.js";
 import { epoch, moment, placeName, shortTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
 import { viewerId } from "/assets/shared/session.js";
 import { bookedTimeOf, duePickupOf } from "/assets/shared/stops.js";
+import { write } from "/assets/shared/writes.js";
 
 const MISSED_SHOWN_S = 7 * 86_400;
 
@@ -18,8 +20,7 @@ const MISSED_SHOWN_S = 7 * 86_400;
  * @param {api.JobSeries} series
  * @param {api.Request<M>} [more]
  */
-const call = (method, { clientId, seriesId }, more) =>
-  ask(method, { requestId: requestId(), clientId, seriesId, ...more });
+const call = (method, { clientId, seriesId }, more) => write(method, { clientId, seriesId, ...more });
 /**
  * Return the date of a timestamp in the series' time zone. The Swedish locale gives YYYY-MM-DD, as the server expects.
  * @param {api.JobSeries} series
@@ -40,8 +41,7 @@ async function cancel({ clientId, jobId }) {
 }
 
 async function cancelAsOperator(jobId, preview) {
-  const { results } = await ask("OperationsService/Intervene", {
-    requestId: requestId(),
+  const { results } = await write("OperationsService/Intervene", {
     operatorId: viewerId(),
     reason: gettext("Requested by the client"),
     kind: "INTERVENTION_KIND_CANCEL_JOB",
@@ -63,24 +63,15 @@ async function describePlaced({ jobId }) {
   return el("p", {}, placed, " ", error ?? gettext("If you cancel: {effects}", { effects: effects.join(" ") }));
 }
 
-/** Ask what to do about the placed ``pickups``. Resolves to the chosen key of ``answers``, or "" if dismissed. */
-async function choose(title, pickups, answers) {
-  const paragraphs = await Promise.all(pickups.map(describePlaced));
-  const buttons = el(
-    "div",
-    { class: "buttons end" },
-    button(gettext("Back"), () => dialog.close(), { autofocus: true }),
-    ...Object.entries(answers).map(([name, text]) => button(text, () => dialog.close(name), { class: "danger" })),
-  );
-  const dialog = openDialog(title, [...paragraphs, buttons], "narrow");
-  return await new Promise((resolve) => dialog.addEventListener("close", () => resolve(dialog.returnValue)));
-}
+/** Ask what to do about the placed ``pickups``, as `choose` does. */
+const chooseFor = async (title, pickups, answers) =>
+  choose(title, await Promise.all(pickups.map(describePlaced)), answers);
 
 /** @param {api.JobSeries} series */
 async function skip(series, date) {
   const placed = placedOf(series).filter((pickup) => pickup.date === date);
   const title = gettext("Skip {date}?", { date: dateName(date) });
-  if (placed.length && !(await choose(title, placed, { cancel: gettext("Cancel the job") }))) return;
+  if (placed.length && !(await chooseFor(title, placed, { cancel: gettext("Cancel the job") }))) return;
   for (const { jobId } of placed) await cancel({ ...series, jobId });
   if (!placed.length || series.nextTimes?.some((time) => dateOf(series, time) === date))
     await call("JobService/SkipSeriesDate", series, { date });
@@ -90,7 +81,12 @@ async function skip(series, date) {
 function restore(series, date) {
   const { spec, recurrence } = series;
   const skippedDates = recurrence.skippedDates.filter((skipped) => skipped !== date);
-  return call("JobService/ChangeSeries", series, { spec, recurrence: { ...recurrence, skippedDates } });
+  return call("JobService/ChangeSeries", series, {
+    spec,
+    basedOn: spec,
+    recurrence: { ...recurrence, skippedDates },
+    basedOnRecurrence: recurrence,
+  });
 }
 
 async function end(series) {
@@ -98,7 +94,7 @@ async function end(series) {
   const answers = placed.length
     ? { keep: gettext("End and keep booked jobs"), cancel: gettext("End and cancel booked jobs") }
     : { keep: gettext("End it") };
-  const answer = await choose(gettext("End this recurring order?"), placed, answers);
+  const answer = await chooseFor(gettext("End this recurring order?"), placed, answers);
   if (answer) await call("JobService/EndSeries", series);
   if (answer === "cancel") for (const { jobId } of placed) await cancel({ ...series, jobId });
 }

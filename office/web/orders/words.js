@@ -21,6 +21,7 @@ const DELIVERY_WORDS = {
   arrival: (time) => gettext("arrives around {time}", { time }),
   needsAnswer: gettext("The courier needs to accept this change."),
   releases: gettext("The courier will be unassigned from this job."),
+  endsReservation: gettext("The courier’s reservation will end."),
   JOB_CHANGE_STATE_ASKED: gettext("Waiting for the courier to accept the change."),
   JOB_CHANGE_STATE_DECLINED: gettext("The courier declined the change."),
   JOB_CHANGE_STATE_TIMED_OUT: gettext("The courier didn’t respond, so the order wasn’t changed."),
@@ -48,6 +49,7 @@ const RIDE_WORDS = {
   arrival: (time) => gettext("drop-off around {time}", { time }),
   needsAnswer: gettext("The driver needs to accept this change."),
   releases: gettext("The driver will be unassigned from this ride."),
+  endsReservation: gettext("The driver’s reservation will end."),
   JOB_CHANGE_STATE_ASKED: gettext("Waiting for the driver to accept the change."),
   JOB_CHANGE_STATE_DECLINED: gettext("The driver declined the change."),
   JOB_CHANGE_STATE_TIMED_OUT: gettext("The driver didn’t respond, so the ride wasn’t changed."),
@@ -70,6 +72,7 @@ export const priceLabel = ({ kind, hasAgreedFare }, policy) =>
  * @param {api.GetJobResponse} response
  */
 export const feeSentence = ({ job, cancellationFeeMinorUnits: fee, cannotCancel }) => {
+  if (job.state === "JOB_STATE_CANCELLED") return gettext("Job #{number} cancelled.", job);
   if (cannotCancel) return gettext("This job can no longer be cancelled.");
   return fee
     ? gettext("Cancelling now costs {amount}.", { amount: money(fee, currencyOf(job.fare.total)) })

@@ -147,12 +147,18 @@ export async function loadZones() {
 export const detailOf = (problem, type) =>
   problem.details?.find((detail) => detail.type === `google.rpc.${type}`)?.debug ?? {};
 
-/** Describe a field violation, with a label instead of the field's path, and money instead of minor units. */
+/** Return the reason code of a failed RPC. */
+export const reasonOf = (problem) => detailOf(problem, "ErrorInfo").reason;
+
+/** Return a field violation's description, with money instead of minor units. */
+export const descriptionOf = ({ field = "", description }) =>
+  field.endsWith("minor_units")
+    ? description.replace(/(?<= )-?\d+(?= |$)/g, (limit) => money(limit, market.currency))
+    : description;
+
+/** Describe a field violation, with a label instead of the field's path. */
 export function describeViolation({ field = "", description }) {
-  if (field.endsWith("minor_units")) {
-    const limits = description.replace(/(?<= )-?\d+(?= |$)/g, (limit) => money(limit, market.currency));
-    return `${gettext("Amount")}: ${limits}`;
-  }
+  if (field.endsWith("minor_units")) return `${gettext("Amount")}: ${descriptionOf({ field, description })}`;
   const name = /(\w*)(\[\d+\])?$/.exec(field)[1];
   return name ? `${capital(name.replaceAll("_", " "))}: ${description}` : description;
 }

@@ -1,9 +1,14 @@
 // The dialog in which a courier or an operator sets the capacity of the courier's vehicles.
+
 import { AMOUNTS } from "/assets/shared/amounts.js";
-import { ask, loadMarket, requestId } from "/assets/shared/calls.js";
+import { ask, loadMarket } from "/assets/shared/calls.js";
 import { attempting, choice, el, errorLine, field, openDialog, toast } from "/assets/shared/elements.js";
 import { capital, vehicleName } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
+import { write } from "/assets/shared/writes.js";
+
+const ownCapacities = async (personId) =>
+  (await ask("PeopleService/GetProfile", { personId })).profile.capacities ?? [];
 
 /**
  * Show the form. ``usual`` contains the policy's default capacities, and ``own`` the overrides in the profile.
@@ -12,7 +17,7 @@ import { gettext } from "/assets/shared/language.js";
  * @param {api.VehicleCapacity[]} usual
  * @param {api.VehicleCapacity[]} own
  */
-function showDialog(personId, vehicleType, usual, own = []) {
+function showDialog(personId, vehicleType, usual, own) {
   // Only the wheelchair capacity can be 0. For the other amounts, the server treats 0 as "use the default".
   const inputs = AMOUNTS.map(({ name, unit, max }) =>
     el("input", { type: "number", min: name === "wheelchairs" ? 0 : 1, max, step: unit > 1 && "any" }),
@@ -40,7 +45,8 @@ function showDialog(personId, vehicleType, usual, own = []) {
       vehicleType: /** @type {api.VehicleType} */ (vehicle.value),
       capacity: Object.fromEntries(amounts),
     };
-    await ask("PeopleService/SetProfile", { requestId: requestId(), personId, capacity });
+    const isCurrent = async () => JSON.stringify(await ownCapacities(personId)) === JSON.stringify(own);
+    await write("PeopleService/SetProfile", { personId, capacity }, form, isCurrent);
     dialog.close();
   });
   const form = el(
@@ -58,8 +64,8 @@ function showDialog(personId, vehicleType, usual, own = []) {
 /** Open the capacity dialog for a courier, with ``vehicleType`` preselected. */
 export async function openCapacity(personId, vehicleType) {
   try {
-    const [policy, { profile }] = await Promise.all([loadMarket(), ask("PeopleService/GetProfile", { personId })]);
-    showDialog(personId, vehicleType, policy.capacities ?? [], profile.capacities);
+    const [policy, own] = await Promise.all([loadMarket(), ownCapacities(personId)]);
+    showDialog(personId, vehicleType, policy.capacities ?? [], own);
   } catch (problem) {
     toast(problem.message);
   }

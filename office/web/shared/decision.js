@@ -1,11 +1,11 @@
 // The dialog that explains a decision: a summary sentence, the inputs, the alternatives and the rule.
 
-import { ask } from "/assets/shared/calls.js";
 import { attempting, el, errorLine, factList, field, openDialog, table } from "/assets/shared/elements.js";
 import { capital, epoch, moment, number, seconds, span, when, words } from "/assets/shared/formats.js";
 import { gettext, translatedName } from "/assets/shared/language.js";
 import { currencyOf, market, money, moneyOf } from "/assets/shared/money.js";
 import { jobNumber, nameInId, nameOf, PERSON_ID } from "/assets/shared/names.js";
+import { write } from "/assets/shared/writes.js";
 
 const name = (text, prefix) => words((text ?? "").replace(prefix, "").toLowerCase());
 
@@ -142,12 +142,8 @@ export function contestForm({ decisionId, review, contestByTime }, personId, don
   const problem = errorLine();
   const result = el("p", { id: "contested", role: "status" });
   const onsubmit = attempting(problem, async () => {
-    const { answerByTime } = await ask("TransparencyService/ContestDecision", {
-      requestId: `contest:${decisionId}`,
-      personId,
-      decisionId,
-      statement: statement.value,
-    });
+    const request = { personId, decisionId, statement: statement.value };
+    const { answerByTime } = await write("TransparencyService/ContestDecision", request, form);
     form.remove();
     result.textContent = gettext("A reviewer will reply by {time}.", { time: when(answerByTime) });
     await done();

@@ -174,6 +174,26 @@ export function attempting(line, work) {
   };
 }
 
+const DOUBLE_TAP_MS = 700;
+
+/** For a moment, let taps pass through any button that takes the place of the one that has just been tapped. */
+function ignoreSecondTap(tapped) {
+  const [box, text, successors] = [tapped.getBoundingClientRect(), tapped.textContent, new Set()];
+  const observer = new MutationObserver(() => {
+    for (const other of document.querySelectorAll("button:not(.settling)")) {
+      const { left, right, top, bottom } = other.getBoundingClientRect();
+      const overlaps = left < box.right && right > box.left && top < box.bottom && bottom > box.top;
+      if (overlaps && (other !== tapped || other.textContent !== text)) successors.add(other);
+    }
+    for (const other of successors) other.classList.toggle("settling", true);
+  });
+  observer.observe(document.body, { subtree: true, childList: true, attributeFilter: ["hidden", "open"] });
+  setTimeout(() => {
+    observer.disconnect();
+    for (const other of successors) other.classList.remove("settling");
+  }, DOUBLE_TAP_MS);
+}
+
 // A click can move another button under the pointer. Stop the second click of a double click from pressing that button.
 let clicked = null;
 addEventListener(
@@ -181,7 +201,9 @@ addEventListener(
   (event) => {
     const control = /** @type {Element} */ (event.target).closest("button");
     if (event.detail < 2) clicked = control;
-    if (!control || control === clicked || event.pointerType === "touch") return;
+    if (!control || !event.detail) return;
+    if (event.pointerType !== "mouse" || matchMedia("(pointer: coarse)").matches) return ignoreSecondTap(control);
+    if (control === clicked) return;
     event.preventDefault();
     event.stopPropagation();
   },
@@ -227,6 +249,18 @@ export function openDialog(title, content, size = "") {
   dialog.showModal();
   (dialog.querySelector("[autofocus]") ?? heading).focus({ preventScroll: true });
   return dialog;
+}
+
+/** Ask to confirm something irreversible. Resolves to the chosen key of ``answers``, or "" if dismissed. */
+export function choose(title, content, answers) {
+  const buttons = el(
+    "div",
+    { class: "buttons end" },
+    button(gettext("Back"), () => dialog.close(), { autofocus: true }),
+    ...Object.entries(answers).map(([name, text]) => button(text, () => dialog.close(name), { class: "danger" })),
+  );
+  const dialog = openDialog(title, [...content, buttons], "narrow");
+  return new Promise((resolve) => dialog.addEventListener("close", () => resolve(dialog.returnValue)));
 }
 
 const TOAST_MS = 6000;

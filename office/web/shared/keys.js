@@ -1,8 +1,10 @@
 // A collapsible section in which a person creates and revokes API keys.
-import { ask, requestId } from "/assets/shared/calls.js";
+
+import { ask } from "/assets/shared/calls.js";
 import { attempting, button, el, errorLine, openDialog } from "/assets/shared/elements.js";
 import { shortTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
+import { write } from "/assets/shared/writes.js";
 
 /** Create the section. ``action`` labels the create button, and ``explain(key)`` renders a newly created key. */
 export function keySection({ personId, role, title, text, action, explain }) {
@@ -17,7 +19,7 @@ export function keySection({ personId, role, title, text, action, explain }) {
     list.hidden = !list.children.length;
   };
   const create = attempting(error, async () => {
-    const { key } = await ask("AccessService/CreateKey", { requestId: requestId(), personId, ...purpose });
+    const { key } = await write("AccessService/CreateKey", { personId, ...purpose });
     const warning = el("p", { class: "notice warn" }, gettext("This is only shown once. Keep it secret."));
     openDialog(title, el("div", { class: "stack" }, warning, ...explain(key)));
     await load();
@@ -43,10 +45,8 @@ function keyItem({ personId, deviceId, signInTime, seenTime }, onRevoked) {
   const name = gettext("Created: {time}", { time: shortTime(signInTime) });
   const confirm = () => {
     const error = errorLine();
-    /** @type {api.SignOutRequest} */
-    const request = { requestId: requestId(), personId, deviceId };
     const revoke = attempting(error, async () => {
-      await ask("AccessService/SignOut", request);
+      await write("AccessService/SignOut", { personId, deviceId });
       await onRevoked();
       dialog.close();
     });

@@ -25,17 +25,24 @@ export const market = {
   },
 };
 
-/** Attributes for a money input. */
-export const AMOUNT = {
+/**
+ * Return the attributes for a money input. "1,200" is accepted only if the currency decides what it means: as decimals
+ * if it has three, and as thousands if it has none.
+ */
+export const amountAttributes = ({ digits } = market.currency) => ({
   inputmode: "decimal",
-  pattern: "\\d{0,9}([.,]\\d*)?",
-  title: gettext("an amount such as 12.40"),
-};
+  pattern: ` *(${digits ? `(?=.?\\d)\\d{0,9}([.,]\\d{0,${digits}})?` : "\\d{1,9}|[1-9]\\d{0,2}([.,]\\d{3}){1,2}"}) *`,
+  title: gettext("Enter an amount such as {example}, with no more decimals and no thousands separator.", {
+    example: (1200).toFixed(digits),
+  }),
+});
 
-/** Parse an amount such as 12.40 or 12,40 into minor units, returned as a string. An empty string gives "0". */
-export function minorUnitsOf(text, { digits } = market.currency) {
-  const [whole, part = ""] = text.trim().split(/[.,]/);
-  return String(BigInt((whole || "0") + part.padEnd(digits, "0").slice(0, digits)));
+/** Parse an amount such as 12.40 or 12,40 into a string of minor units. Blank is "0". Throws if it is unclear. */
+export function minorUnitsOf(text, currency = market.currency) {
+  const { pattern, title } = amountAttributes(currency);
+  if (text && !new RegExp(`^${pattern}$`).test(text)) throw new Error(title);
+  const [whole, ...rest] = text.trim().split(/[.,]/);
+  return String(BigInt((whole || "0") + rest.join("").padEnd(currency.digits, "0")));
 }
 
 const formats = new Map();

@@ -1,7 +1,9 @@
 // The dialog in which a driver or an operator edits the details shown to riders: the vehicle and a phone number.
-import { ask, requestId } from "/assets/shared/calls.js";
+
+import { ask } from "/assets/shared/calls.js";
 import { attempting, el, errorLine, field, openDialog, PHONE, toast } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
+import { changedValues, write } from "/assets/shared/writes.js";
 
 /**
  * @param {api.Profile} profile
@@ -17,13 +19,17 @@ function showDialog({ personId, vehicle = {}, phone: number, sharesPhone }, isOw
   };
   const shares = el("input", { type: "checkbox", checked: sharesPhone, onchange });
   const problem = errorLine();
+  const ofVehicle = () => ({
+    plate: plate.value.trim(),
+    colour: colour.value.trim(),
+    makeAndModel: model.value.trim(),
+  });
+  const ofPhone = () => ({ phone: phone.value.trim(), sharesPhone: shares.checked });
+  const shown = { ...ofVehicle(), ...ofPhone() };
   const onsubmit = attempting(problem, async () => {
-    await ask("PeopleService/SetProfile", {
-      requestId: requestId(),
-      personId,
-      vehicle: { plate: plate.value.trim(), colour: colour.value.trim(), makeAndModel: model.value.trim() },
-      ...(isOwn && { phone: phone.value.trim(), sharesPhone: shares.checked }),
-    });
+    const changes = changedValues(shown, ofVehicle());
+    const update = Object.keys(changes).length ? changes : undefined; // an empty vehicle would clear the description
+    await write("PeopleService/SetProfile", { personId, vehicle: update, ...changedValues(shown, ofPhone()) }, form);
     dialog.close();
     done();
   });

@@ -99,6 +99,7 @@ async def test_a_co_operative_runs_its_first_day(browser: Browser) -> None:
         await accepted.first.click()
         await act(desk, "Mark as completed")
         await press(desk, "The courier’s phone is dead")
+        await press(desk, "Confirm")
         await expect(desk.locator("#subject-head")).to_contain_text("completed")
         await expect(desk.locator("[data-group=done] [data-job]")).to_have_count(1)
 
@@ -117,6 +118,7 @@ async def test_a_co_operative_runs_its_first_day(browser: Browser) -> None:
             await desk.get_by_label("The courier already agreed").check()
             await desk.get_by_label("How did they agree?").fill("by radio")
             await press(desk, "Can’t reach the courier")
+            await press(desk, "Confirm")
             await expect(desk.locator("#job-courier")).to_have_text("Second courier")
             await expect(recipient.locator("#facts")).to_contain_text("Second courier")
 

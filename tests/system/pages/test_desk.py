@@ -176,6 +176,7 @@ async def test_a_drag_onto_a_courier_and_one_click_on_a_reason_assign_a_job(desk
     await expect(job_row(screen, jobs["attention"], "attention")).to_be_visible()  # the rows no longer move
     await job_row(screen, job, "waiting").drag_to(courier_row(screen, far_courier.courier_id))
     await screen.get_by_role("dialog").get_by_role("button", name="It’s urgent").click()
+    await screen.get_by_role("button", name="Confirm").click()
     await expect(screen.locator("#toast")).to_have_text("Assign to a courier: done.")
     offer = await far_courier.offer()
     assert [offered.job_id for offered in offer.jobs] == [job.job_id]
@@ -221,6 +222,9 @@ async def test_the_keyboard_alone_finds_a_job_and_gives_it_to_a_candidate(desk, 
 
     await keyboard.press("Enter")
     await tab_to(screen, dialog.get_by_role("button", name="It’s urgent"))
+    await keyboard.press("Enter")
+    await expect(dialog.get_by_role("button", name="Confirm")).to_be_enabled()
+    await tab_to(screen, dialog.get_by_role("button", name="Confirm"))
     await keyboard.press("Enter")
     await expect(dialog).to_be_hidden()
     await expect(screen.locator("#job-courier")).to_have_text(far_courier.courier_id)

@@ -88,7 +88,7 @@ async def test_a_courier_out_of_reach_gets_a_job_after_a_warning(desk, screen, n
     await form.get_by_label("Courier", exact=True).select_option(label="another courier")
     await form.get_by_label("Courier ID").fill("nobody")
     await expect(form.locator(".effects .error")).to_contain_text("nobody")
-    await expect(form.get_by_role("button", name="It’s urgent")).to_be_disabled()
+    await expect(form.get_by_role("button", name="Confirm")).to_be_disabled()
     await form.get_by_label("Courier ID").fill(name)
     await expect(form.locator(".effects.warn")).to_contain_text(f"{name} will get an offer")
     await confirm(form)

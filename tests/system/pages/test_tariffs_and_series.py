@@ -102,6 +102,7 @@ async def test_the_desk_keeps_each_tariff_of_a_kind_with_its_hours_and_flat_pric
     night = pb.Tariff(kind="JOB_KIND_RIDE", name="night", from_hour="22:00", until_hour="06:00", base=900)
     day = pb.Tariff(kind="JOB_KIND_RIDE", base=500, zone_prices=[{"to_zone": "hills", "amount": 2000, "flat": True}])
     async with AsyncOperatorClient(calm.target, "olu", calm.wallet.token("operator", "olu")) as operator:
+        await operator.call(pb.SetProfileRequest(person_id="hotel"))
         request = pb.SetClientTariffRequest(operator_id="olu", reason="contract", client_id="hotel", fares=[night, day])
         await operator.call(request)
         await sign_in(window, calm, "operator", "dora")

@@ -1,13 +1,15 @@
 // The zone editor. Zones are edited on the map or in the form beside it, and validated by the server before publishing.
+
 import { choose } from "/assets/desk/address.js";
 import { map } from "/assets/desk/map.js";
 import { ZoneDraft } from "/assets/desk/zones/draft.js";
 import { ZoneDrawing } from "/assets/desk/zones/drawing.js";
-import { ask, requestId } from "/assets/shared/calls.js";
+import { ask } from "/assets/shared/calls.js";
 import { $, el } from "/assets/shared/elements.js";
 import { capital } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
+import { write } from "/assets/shared/writes.js";
 
 const FIELDS = /** @type {const} */ (["name", "rule", "class", "multiplier", "vehicles"]);
 const draft = new ZoneDraft();
@@ -105,8 +107,7 @@ async function send(validateOnly) {
     repairs = [],
     changes = [],
     version,
-  } = await ask("OversightService/SetZones", {
-    requestId: requestId(),
+  } = await write("OversightService/SetZones", {
     operatorId: viewerId(),
     geojson: JSON.stringify(draft.collection),
     validateOnly,
