@@ -28,6 +28,8 @@ from services.routing.street_names import to_terms
 ROUNDING_M = 2.0
 _ENUMS = {"proof": pb.ProofKind, "goods": pb.Goods}
 DIGEST_BYTES = 8
+# The flat or floor at the end of an address is hashed under this key, because changing it does not move the pin.
+_ADDRESS_NOTE = "address_note"
 
 
 def hash_cells(spec: pb.JobSpec, columns: Collection[str], key: bytes) -> dict[str, bytes]:
@@ -35,16 +37,17 @@ def hash_cells(spec: pb.JobSpec, columns: Collection[str], key: bytes) -> dict[s
 
     Parsed values are hashed, so that it makes no difference how a spreadsheet program formats them.
     """
-    digests = {}
+    address_note = split_note(spec.dropoff.address)[1]
+    texts = {_ADDRESS_NOTE: [address_note]}
     for column in _select_compared_columns(columns):
         value = attrgetter(_get_path(column, spec.kind))(spec)
-        texts = [column, _format_value(column, value)]
         if isinstance(value, pb.Place):
-            texts += [value.address, f"{value.position.latitude:.7f} {value.position.longitude:.7f}"]
-        elif column == "notes":
-            texts.append(split_note(spec.dropoff.address)[1])
-        digests[column] = keyed_hash(key, pack(texts), DIGEST_BYTES)
-    return digests
+            address = value.address if column == "pickup" else split_note(value.address)[0]
+            texts[column] = [address.casefold(), f"{value.position.latitude:.7f} {value.position.longitude:.7f}"]
+            texts[column].append("" if address else value.label)
+        else:
+            texts[column] = [_format_value(column, value), address_note if column == "notes" else ""]
+    return {column: keyed_hash(key, pack([column, *parts]), DIGEST_BYTES) for column, parts in texts.items()}
 
 
 def apply_corrections(
@@ -70,7 +73,8 @@ def apply_corrections(
         row_spec.ClearField("pickup_after")
 
     # An address can end with a note, such as a flat or floor. If there is no notes column, merge it into the old notes.
-    if "address" in columns and "address" not in unchanged and "notes" not in columns:
+    is_delivery = old_spec.kind != pb.JOB_KIND_RIDE
+    if is_delivery and "address" in columns and _ADDRESS_NOTE not in unchanged and "notes" not in columns:
         old_notes = old_spec.content.dropoff.instructions
         address_notes = row_spec.content.dropoff.instructions
         if not has_note(old_notes, address_notes):
@@ -104,15 +108,16 @@ def apply_corrections(
 
 def get_job_day(job: pb.Job, zone: ZoneInfo) -> date:
     """Return the local date of a job's first time constraint, or the date it was placed if it has none."""
-    return _find_booked_day(job, zone) or to_local_day(timestamp_us(job.place_time), zone)
+    return find_booked_day(job, zone) or to_local_day(timestamp_us(job.place_time), zone)
 
 
 def get_job_identity(job: pb.Job, zone: ZoneInfo) -> tuple[str, ...]:
     """Return the identity that a row with this job's reference and date has."""
-    return (*to_reference_identity(job.reference, _find_booked_day(job, zone)), "0")
+    return (*to_reference_identity(job.reference, find_booked_day(job, zone)), "0")
 
 
-def _find_booked_day(job: pb.Job, zone: ZoneInfo) -> date | None:
+def find_booked_day(job: pb.Job, zone: ZoneInfo) -> date | None:
+    """Return the local date of a job's first time constraint, or None if it has none."""
     spec = to_job_spec(job)
     times = (spec.pickup_after, spec.pickup_before, spec.dropoff_after, spec.dropoff_before)
     return next((to_local_day(at_us, zone) for at_us in map(timestamp_us, times) if at_us), None)

@@ -35,6 +35,7 @@ from office.imports.cells import require_one_meaning, tidy
 from office.imports.columns import COLUMNS, WINDOWS, find_column_by_field
 from office.imports.corrections import (
     apply_corrections,
+    find_booked_day,
     get_job_day,
     get_job_identity,
     hash_cells,
@@ -179,11 +180,15 @@ class Import:
             pool = await self.runtime.wait_for_projections()
             jobs = await lookups.list_newest_jobs(pool, self.runtime.market_id, client_id, COMPARED_JOBS)
             self._unmatched[client_id] = []
-            for job in jobs:
+            for job in sorted(jobs, key=lambda job: job.state in lifecycle.TERMINAL):
                 import_id = job.job_id
+                is_past = job.state in lifecycle.TERMINAL and get_job_day(job, context.zone) < context.today
                 if job.reference and not job.imported:
                     import_id = self.runtime.market.derive_id("import", client_id, *get_job_identity(job, context.zone))
-                    self._hand_entered.setdefault(import_id, job)
+                    if not is_past or find_booked_day(
+                        job, context.zone
+                    ):  # an undated reference is reused on other days
+                        self._hand_entered.setdefault(import_id, job)
                 if import_id not in ids:
                     self._unmatched[client_id].append(job)
             if any(job.job_id in ids for job in jobs):
@@ -282,15 +287,19 @@ class Import:
         day = find_order_day(order.cells, context.zone)
         jobs = await self._list_unmatched_jobs(row.client_id, context)
         namesakes = [job for job in jobs if reference and normalize_reference(job.reference) == reference]
+        movable_jobs = [job for job in namesakes if _is_before_pickup(job) and not job.series_id]
         for job in namesakes:
             if job.HasField("change") and get_job_day(job, context.zone) == day:  # already moved to this day
+                return job
+        for job in () if self.call.request.repeat_orders else movable_jobs:
+            if "address" in _find_unchanged(job, self._hash_cells(order, job.kind, context, job.job_id)):
+                row.is_moved = True
                 return job
 
         await self._fill_spec(row, order, context)
         if self.call.request.repeat_orders:
             return None
 
-        movable_jobs = (job for job in namesakes if _is_before_pickup(job) and not job.series_id)
         moved_job = next((job for job in movable_jobs if _is_similar(row, job)), None)
         row.is_moved = moved_job is not None
         if moved_job is None and self.call.request.preview and row.client_id == self.call.request.client_id:
@@ -312,11 +321,14 @@ class Import:
         return build_request_key(self.call)._replace(name=(*parts, self.call.request.request_id), digest=0)
 
     async def _find_job(self, job_id: str) -> pb.Job | None:
-        job = queries.jobs(self.runtime.market).get(job_id)
-        if job is not None:
-            return await self.runtime.read(lambda _market: copy_message(job))
-        past_job = await lookups.get_job(await self.runtime.wait_for_projections(), self.runtime.market_id, job_id)
-        return past_job or self._hand_entered.get(job_id)
+        """Return the imported job with this ID or its hand-entered equivalent, preferring one that is still open."""
+        if live_job := queries.jobs(self.runtime.market).get(job_id):
+            job = await self.runtime.read(lambda _market: copy_message(live_job))
+        else:
+            job = await lookups.get_job(await self.runtime.wait_for_projections(), self.runtime.market_id, job_id)
+
+        jobs = filter(None, (job, self._hand_entered.get(job_id)))
+        return min(jobs, key=lambda job: job.state in lifecycle.TERMINAL, default=None)
 
     def _hash_cells(
         self, order: OrderRow, kind: pb.JobKind.ValueType, context: ParseContext, job_id: str
@@ -442,9 +454,8 @@ class Import:
         if not columns & {"pickup_after", "pickup_before", "deliver_after", "deliver_before", *WINDOWS}:
             order = replace(order, cells={key: text for key, text in order.cells.items() if key != "date"})
         first_context = _rewind_context(job, context)
-        old_digests = {cell.column: cell.digest for cell in job.imported_cells}
         digests = self._hash_cells(order, job.kind, first_context, job.job_id)
-        unchanged = {column for column, _ in digests.items() & old_digests.items()}
+        unchanged = _find_unchanged(job, digests)
         unchanged -= {column for end, column in _PLACE_COLUMNS.items() if self._find_choice(order, end)}
         await self._fill_spec(row, order, first_context, to_job_spec(job), unchanged)
 
@@ -468,7 +479,9 @@ class Import:
                 text = f"belongs to job {job.number}, which has ended: give a new order its own reference or date"
                 raise InvalidField("reference", text, "REFERENCE_USED")
             else:
-                await self._change_job(row, _to_cells(old_digests | digests))
+                changed = {difference.field for difference in differences}
+                kept = {cell.column: cell.digest for cell in job.imported_cells if cell.column not in changed}
+                await self._change_job(row, _to_cells(kept | digests))
 
     async def _change_job(self, row: pb.ImportedRow, cells: tuple[pb.ImportedCell, ...]) -> None:
         """Quote the change from the existing job to ``row.spec``, and apply it if requested."""
@@ -514,6 +527,11 @@ def _to_cells(digests: Mapping[str, bytes]) -> tuple[pb.ImportedCell, ...]:
 def _rewind_context(job: pb.Job, context: ParseContext) -> ParseContext:
     """Return the parse context from when a job was first imported, so that the same cells give the same times."""
     return replace(context, now_us=timestamp_us(job.place_time))
+
+
+def _find_unchanged(job: pb.Job, digests: dict[str, bytes]) -> set[str]:
+    """Return the columns whose values are the same as when a job was last imported."""
+    return {cell.column for cell in job.imported_cells if digests.get(cell.column) == cell.digest}
 
 
 def _is_similar(row: pb.ImportedRow, job: pb.Job) -> bool:
@@ -576,7 +594,7 @@ def _show_job(row: pb.ImportedRow, job: pb.Job) -> None:
 
     row.job_id = job.job_id
     row.number = job.number
-    row.job_state = job.state
+    row.job_state = lifecycle.without_offer(job).state
     row.spec.pickup.CopyFrom(pickup.place)
     row.spec.dropoff.CopyFrom(dropoff.place)
 

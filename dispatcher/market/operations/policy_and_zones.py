@@ -79,6 +79,10 @@ def set_policy(state: MarketState, request: pb.SetPolicyRequest, context: Contex
             _announce(request, now_us, context)  # withdraws the pending change, which the author has seen and left out
         enforce(state, request.policy, request.operator_id, context)
         context.events[-1].policy_set.file_id = request.file_id
+        if announced is not None and not request.HasField("based_on") and is_urgent:  # the caps outlast the change
+            pending = pb.SetPolicyRequest(policy=_with_caps(latest, request.policy), operator_id=announced.operator_id)
+            if pending.policy != latest:
+                _announce(pending, timestamp_us(announced.effective_time), context)
     return str(state.policy.version + 1)
 
 

@@ -60,8 +60,14 @@ function explained(problem) {
   });
 }
 
-function showSaved(facts) {
-  const text = el("p", {}, gettext("Your earlier attempt was saved with these details. Your later changes were not."));
+function showSaved(facts, isSameForm) {
+  const text = el(
+    "p",
+    {},
+    isSameForm
+      ? gettext("Your earlier attempt was saved with these details. Your later changes were not.")
+      : gettext("An earlier attempt was saved with these details. What you have just entered is not saved yet."),
+  );
   const close = button(gettext("Done"), () => dialog.close(), { class: "primary" });
   const content = [text, factList(facts), el("div", { class: "buttons end" }, close)];
   const dialog = openDialog(gettext("Already saved"), content, "narrow");
@@ -96,7 +102,8 @@ export async function write(method, request, form = null, isCurrent = async () =
   if (sent === attempt) return response;
 
   const isSameForm = form && sent?.form === form;
-  if (sent?.form && !(isSameForm && String(sent.facts) === String(attempt.facts))) await showSaved(sent.facts);
+  if (sent?.form && String(sent.facts) === String(attempt.facts)) return response;
+  if (sent?.form) await showSaved(sent.facts, isSameForm);
   if (isSameForm) return response;
   throw new Error(gettext("This wasn’t saved, because an earlier attempt was. Send it again if you still need it."));
 }

@@ -455,6 +455,33 @@ async def test_a_row_with_the_reference_of_a_hand_entered_order_is_not_placed_ag
     assert statuses(await send(market, shop, content)) == [ALREADY, ALREADY]
 
 
+async def test_an_open_order_is_matched_before_its_cancelled_duplicate_and_an_old_one_is_not(market, shop) -> None:
+    order = pb.JobSpec(kind=pb.JOB_KIND_DELIVERY, reference="7", pickup=to_place((42.5, 1.5)), dropoff=to_place(HOUSE))
+    requests = [pb.PlaceJobRequest(request_id=f"{shop}-{number}", client_id=shop, spec=order) for number in (1, 2)]
+    job_ids = [(await market.jobs.PlaceJob(request)).job.job_id for request in requests]
+    content = as_csv([HEADER, ["7", HOUSE, SHOP]])
+
+    for job_id in reversed(job_ids):
+        assert [row.job_id for row in await send(market, shop, content)] == [job_id]
+        await market.jobs.CancelJob(pb.CancelJobRequest(request_id=job_id, client_id=shop, job_id=job_id))
+
+    await market.pass_(2 * 86_400)
+    assert statuses(await send(market, shop, content)) == [PLACED]
+
+
+async def test_a_flat_is_added_and_changed_back_without_moving_a_chosen_address(market, shop) -> None:
+    job_id = (await import_with_choice(market, shop, file_with(Address="Carrer Major 5, Apt 3"))).job_id
+    without_notes = as_csv([["Reference", "Address", "Pickup"], ["A", "CARRER MAJOR 5, Apt 4", SHOP]])
+
+    for content, notes in ((without_notes, "Apt 4, dog"), (file_with(Address="Carrer Major 5, Apt 3"), "Apt 3, dog")):
+        assert statuses(await send(market, shop, content, apply_changes=True)) == [CHANGED]
+        dropoff = queries.job(market.host.runtime.market, job_id).stops[-1]
+        assert (dropoff.place.label, sorted(dropoff.details.instructions.split(", "))) == (
+            "The mill",
+            notes.split(", "),
+        )
+
+
 async def test_a_row_with_a_longitude_of_0_is_an_error(market, shop) -> None:
     (row,) = await send(market, shop, as_csv([["Latitude", "Longitude", "Pickup"], ["42.5", "0", SHOP]]))
     assert (row.status, row.error.column) == (ERROR, "longitude")

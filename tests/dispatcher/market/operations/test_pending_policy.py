@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.messages import copy_message
@@ -21,13 +23,16 @@ def with_pending_raise() -> tuple[MarketHarness, pb.Policy]:
     return harness, pending
 
 
-def test_an_emergency_cap_applies_at_once_and_the_pending_change_keeps_its_date():
+@pytest.mark.parametrize("has_seen_it", [False, True])
+def test_an_emergency_cap_applies_at_once_and_the_pending_change_keeps_its_date(has_seen_it):
     harness, pending = with_pending_raise()
     harness.wait(DAY_S / 2)
-    capped = copy_message(pending)
+    capped = copy_message(pending if has_seen_it else queries.policy(harness.market))
     capped.surge.emergency_caps.add(cap_percent=100, reason="a storm", start_time=timestamp(harness.now))
 
-    harness.do(Command(pb.SetPolicyRequest(operator_id="olu", policy=capped, based_on=pending)))
+    harness.do(
+        Command(pb.SetPolicyRequest(operator_id="olu", policy=capped, based_on=pending if has_seen_it else None))
+    )
 
     for raised_by in (0, 100):
         in_force = queries.policy(harness.market)
