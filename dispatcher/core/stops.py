@@ -34,6 +34,12 @@ def get_dropoff(job: pb.Job) -> pb.JobStop:
     return find_latest_attempt(job, dropoff)
 
 
+def was_reached(stop: pb.JobStop) -> bool:
+    """Return whether the courier got to a stop, meaning that they served it or failed it on site."""
+    is_failed_there = stop.state == pb.STOP_STATE_FAILED and (stop.nobody_there or stop.HasField("arrive_time"))
+    return stop.state == pb.STOP_STATE_SERVED or (is_failed_there and not stop.is_called_off)
+
+
 def to_point(position: pb.Position) -> tuple[float, float]:
     """Return the latitude and longitude of a position."""
     return position.latitude, position.longitude

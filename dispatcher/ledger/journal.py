@@ -25,6 +25,7 @@ WAGES = pb.PRICE_LINE_KIND_WAGES
 ADJUSTMENT = pb.PRICE_LINE_KIND_ADJUSTMENT
 REFUND = pb.PRICE_LINE_KIND_REFUND
 CORRECTION = build_reason(pb.REASON_CODE_CORRECTION)
+SENT_IN_VAIN = build_reason(pb.REASON_CODE_SENT_IN_VAIN)
 PAID_IN_CAR = build_reason(pb.REASON_CODE_PAID_IN_CAR)
 
 CLIENT = pb.ACCOUNT_CLIENT
@@ -95,9 +96,9 @@ def _sum_taxed_lines(charges: Iterable[pb.PriceLine]) -> int:
     return sum(line.minor_units for line in charges if line.kind not in (EXPENSE, CANCELLATION))
 
 
-def build_handover_postings(job: pb.Job, lines: Sequence[pb.PriceLine]) -> pb.Postings:
-    """Return the postings that pay a courier for their part of a job. The fare is not charged until the job ends."""
-    legs = _build_pay_legs(lines, job.courier_id)
+def build_pay_postings(job: pb.Job, courier_id: str, lines: Sequence[pb.PriceLine]) -> pb.Postings:
+    """Return the postings that pay a courier for their part of a job, without charging the client."""
+    legs = _build_pay_legs(lines, courier_id)
     legs.append(_build_leg(PLATFORM, "", -sum(line.minor_units for line in lines), BASE))
     return _build_postings(job.pay.total.currency_code, legs)
 
@@ -179,35 +180,6 @@ def build_lost_contact_postings(
         *pay_legs,
         _build_leg(TAX, "", tax, pb.PRICE_LINE_KIND_TAX),
         _build_leg(PLATFORM, "", fare - tax - sum(leg.minor_units for leg in pay_legs), BASE),
-    ]
-    return _build_postings(currency, legs)
-
-
-def build_late_work_postings(
-    job: pb.Job, courier_id: str, earned: int, paid: int, fare: int, tax_basis_points: int
-) -> pb.Postings:
-    """Return the postings for late-reported work that an operator has accepted.
-
-    Args:
-        job: The ended job.
-        courier_id: The courier who did the work.
-        earned: The courier's earnings, in minor units.
-        paid: How much of ``earned`` has already been paid.
-        fare: The additional amount charged to the client. Any earlier fee becomes part of the fare, and so is taxed.
-        tax_basis_points: The tax rate, in hundredths of a percent.
-    """
-    pay = earned - paid
-    currency = job.fare.total.currency_code
-    tax = 0
-    if fare:
-        tax = compute_included_tax(job.money.fare_minor_units + fare, tax_basis_points) - job.money.tax_minor_units
-    why = build_reason(pb.REASON_CODE_LATE_WORK, to_money_value(earned, currency), to_money_value(paid, currency))
-
-    legs = [
-        _build_leg(CLIENT, job.client_id, -fare, BASE),
-        _build_leg(COURIER, courier_id, pay, BASE, why),
-        _build_leg(TAX, "", tax, pb.PRICE_LINE_KIND_TAX),
-        _build_leg(PLATFORM, "", fare - tax - pay, BASE),
     ]
     return _build_postings(currency, legs)
 

@@ -11,6 +11,7 @@ from dispatcher.core.exhaustive import require_known_keys
 from dispatcher.core.messages import name_or_number
 from dispatcher.core.reasons import get_why
 from dispatcher.ledger.accounts import SETTLEMENT, OpenAccounts, compute_balance_changes, get_account_balances, post
+from dispatcher.ledger.bill_check import BillCheck
 from dispatcher.ledger.correction_check import CorrectionCheck
 from dispatcher.ledger.journal import ADJUSTMENT, CANCELLATION, REFUND, WORKERS, compute_imbalance
 from dispatcher.ledger.wages import compute_gross
@@ -42,6 +43,7 @@ class LedgerCheck:
     - Held money counts as paid, and a review releases no more than was held.
     - Hourly couriers are not paid per job. A shift's postings add up to the time worked times the hourly wage.
     - A corrected job's postings match its record (see ``CorrectionCheck``).
+    - A job that left its ordered route has the prices that its agreed trip and its stops give (see ``BillCheck``).
 
     Attributes:
         accounts: The total for each account.
@@ -77,6 +79,7 @@ class LedgerCheck:
     # The posted wages by shift.
     _wages: Counter[int] = field(default_factory=Counter)
     _corrections: CorrectionCheck = field(default_factory=CorrectionCheck)
+    _bills: BillCheck = field(default_factory=BillCheck)
 
     def check(self, event: pb.Event) -> Iterator[str]:
         """Yield an error message for each incorrect amount in the event."""
@@ -95,6 +98,7 @@ class LedgerCheck:
         violations += self._check_refund(body)
         violations += self._check_held(body)
         violations += self._corrections.check(body)
+        violations += self._bills.check(body)
 
         shift = get_event_shift(event)
         if shift.shift_id:

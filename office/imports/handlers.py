@@ -322,6 +322,7 @@ class Import:
 
     async def _find_job(self, job_id: str) -> pb.Job | None:
         """Return the imported job with this ID or its hand-entered equivalent, preferring one that is still open."""
+        job: pb.Job | None
         if live_job := queries.jobs(self.runtime.market).get(job_id):
             job = await self.runtime.read(lambda _market: copy_message(live_job))
         else:

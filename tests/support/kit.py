@@ -8,7 +8,7 @@ from typing import Any
 from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
-from dispatcher.core.errors import NotInMemory
+from dispatcher.core.errors import DispatchError, NotInMemory
 from dispatcher.core.events import get_changed_past_job
 from dispatcher.core.ids import SECRET_BYTES
 from dispatcher.core.plugins import NO_PLUGINS, Plugins
@@ -121,9 +121,14 @@ class MarketHarness:
             return self._attempt(replace(command, past=past))
 
     def _attempt(self, command: Command) -> list[pb.Event]:
-        for events in self.market.iter_preparations(command, self.now):
-            self.take(events)
-        return self.take(self.market.decide(command, self.now))
+        length = len(self.log)
+        try:
+            for events in self.market.iter_preparations(command, self.now):
+                self.take(events)
+            return self.take(self.market.decide(command, self.now))
+        except DispatchError:
+            assert len(self.log) == length, "a rejected request must log nothing"
+            raise
 
     def read_past(self, job_id: str = "job") -> commands.PastJob | None:
         """Return a job and its events as the SQL projections would have them, or None if the log has no such job."""

@@ -1,8 +1,8 @@
 """Call off a delivery after pickup, because an operator has cancelled it or the courier cannot continue.
 
-Since the goods are still on board, the job continues as a return trip. The remaining delivery stops are marked as
-failed, and a line item credits the client for the part of the fare they no longer owe. An operator can still arrange
-for the goods to be delivered.
+Since the goods are still on board, the job continues as a return trip. The remaining delivery stops are left out, and
+a line item credits the client for the part of the fare they no longer owe. An operator can still arrange for the goods
+to be delivered, and a late report can show that they were.
 """
 
 from __future__ import annotations
@@ -10,8 +10,8 @@ from __future__ import annotations
 from contextlib import suppress
 
 from dispatcher.core.errors import InvalidField
-from dispatcher.core.reasons import build_reason
-from dispatcher.core.times import timestamp
+from dispatcher.core.times import set_time, timestamp
+from dispatcher.market.changes.agreed_trip import set_bill, with_agreed_trip
 from dispatcher.market.changes.follow_ups import (
     are_follow_ups,
     build_return_stop,
@@ -20,8 +20,7 @@ from dispatcher.market.changes.follow_ups import (
     fill_unloaded,
     get_pricing_position,
 )
-from dispatcher.market.changes.jobs import edit_job
-from dispatcher.market.job_model import lifecycle
+from dispatcher.market.changes.jobs import reroute
 from dispatcher.market.job_model.schedule import Leg, get_priced_legs, set_legs
 from dispatcher.market.job_model.stops import (
     FIRST,
@@ -36,9 +35,6 @@ from dispatcher.market.job_model.stops import (
 )
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context
-from dispatcher.market.travel.trips import measure_served_part
-from dispatcher.pricing.cancellation import compute_call_off_fee
-from dispatcher.pricing.prices import CALLED_OFF, append_line, prorate_fare
 from gig.v1 import pb
 
 
@@ -66,50 +62,33 @@ def call_off(
             return True
 
         position = get_pricing_position(state, job, at_us, context)
+        job = with_agreed_trip(state, job)
         behind = get_route(job)[: count_passed_stops(job)]
-        short_job = edit_job(
-            state, job, [*behind, build_return_stop(job)], position, context.now_us, is_driven=True
-        ).job
-        new_job = _add_return(job, short_job, at_us)
+        short_job = reroute(state, job, [*behind, build_return_stop(job)], position, context.now_us)
+
+        new_job = _add_return(job, get_priced_legs(short_job), at_us)
         new_job.follow_up.called_off_by = by
         new_job.follow_up.fault = fault
-        _set_prices(state, job, new_job, short_job)
-        draft_new_stops(state, job, new_job, new_job.stops[LAST], by=by, position=position, drafts=context)
+        if position is not None:
+            new_job.agreed.turn_position.CopyFrom(pb.Position(latitude=position.latitude, longitude=position.longitude))
+            set_time(new_job.agreed.turn_time, position.time_us)
+
+        set_bill(state, new_job)
+        draft_new_stops(state, new_job, new_job.stops[LAST], by=by, position=position, drafts=context)
         return True
     return False
 
 
-def _add_return(job: pb.Job, short_job: pb.Job, at_us: int) -> pb.Job:
-    """Return a copy of the job with its open stops failed and a return added. ``short_job`` omits those stops."""
+def _add_return(job: pb.Job, legs: list[Leg], at_us: int) -> pb.Job:
+    """Return a copy of the job with its open stops left out and a return added. ``legs`` omits those stops."""
     new_job = with_route(job, [*get_route(job), build_return_stop(job)])
     fill_unloaded(get_route(new_job)[LAST - 1], job)
     for stop in open_stops(new_job)[:LAST]:
         end_stop(new_job, stop, timestamp(at_us), failed=True)
+        stop.is_called_off = True
 
-    *behind, back = get_priced_legs(short_job)
-    left_out = [Leg(0, 0)] * (len(get_route(job)) - len(behind))
-    set_legs(new_job, [*behind, *left_out, back], short_job.trip_duration.seconds)
-    new_job.handover_detour_metres = short_job.handover_detour_metres
+    *behind, back = legs
+    set_legs(new_job, [*behind, *[Leg(0, 0)] * (len(get_route(job)) - len(behind)), back], trip_s=0)
     new_job.ClearField("promise_time")
     new_job.ClearField("arrival")
     return new_job
-
-
-def _set_prices(state: MarketState, job: pb.Job, new_job: pb.Job, short_job: pb.Job) -> None:
-    """Set the fare and pay on ``new_job``, which has been called off.
-
-    The client pays for the stops reached or, if at fault, for the trip so far plus the return (at least the
-    cancellation fee). The courier keeps the accepted pay, or earns more if an operator's call-off lengthens the trip.
-    """
-    fare = sum(line.minor_units for line in prorate_fare(job, measure_served_part(state, job)))
-    if new_job.follow_up.fault == pb.FAULT_CLIENT:
-        fee = compute_call_off_fee(state.get_job_policy(job).cancellations, job)
-        fare = max(fare, fee, short_job.fare.total.minor_units)
-
-    why = build_reason(pb.REASON_CODE_CALLED_OFF)
-    difference = fare - job.fare.total.minor_units
-    append_line(new_job.fare, pb.PriceLine(kind=CALLED_OFF, minor_units=difference, why=why))
-
-    is_longer = short_job.pay.total.minor_units > job.pay.total.minor_units
-    if is_longer and new_job.follow_up.called_off_by == lifecycle.OPERATOR:
-        new_job.pay.CopyFrom(short_job.pay)

@@ -93,3 +93,12 @@ def build_postponement_fee(state: MarketState, job: pb.Job, now_us: int) -> pb.P
     finding = judge_cancellation(state, job, now_us)
     row = cancellation.find_terms(state.get_job_policy(job).cancellations, job, pb.ACTOR_CLIENT, finding)
     return build_cancellation_postings(state, job, row, now_us)
+
+
+def build_compensation_lines(state: MarketState, job: pb.Job, job_state: pb.JobState.ValueType) -> list[pb.PriceLine]:
+    """Return the pay for a courier who was sent out in vain, which is that for a cancellation by the platform."""
+    rows = state.get_job_policy(job).cancellations
+    cancelled_job = pb.Job(kind=job.kind, state=job_state)
+    row = cancellation.find_cancellation_row(rows, cancelled_job, pb.ACTOR_OPERATOR, pb.FAULT_PLATFORM)
+    amount = journal.sum_earnings(journal.build_cancellation_postings(job, "courier", row) or pb.Postings(), "courier")
+    return [pb.PriceLine(kind=journal.CANCELLATION, minor_units=amount, why=journal.SENT_IN_VAIN)]

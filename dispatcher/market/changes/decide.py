@@ -387,7 +387,7 @@ def _get_open_change(job: pb.Job, change_id: str, expected: pb.JobChangeState.Va
     """Return the job's change if it is unexpired and in the ``expected`` state, or raise NotFound or WrongState."""
     change = job.change
     if change.change_id != change_id or (change.state == QUOTED and expected == ASKED):
-        text = f"job {job.job_id!r} has no such change: someone else has just edited the job. Check it and try again"
+        text = f"job {job.job_id!r} has no such change: a newer one has replaced it, or someone else edited the job"
         raise NotFound("change", change_id, text)
 
     if change.state != expected:

@@ -1,27 +1,27 @@
 """Follow up a failed stop with a second attempt or a return trip, chosen either by the policy or manually.
 
-The failed stop is left unchanged. The new stops are priced like any other change but do not need confirmation.
+The failed stop is left unchanged. The new stops are priced by the tariff, and do not need confirmation.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 
 from dispatcher.core.commands import PositionUpdate
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copy_message
-from dispatcher.core.times import SECOND, duration_us, set_duration, set_time, timestamp, timestamp_us
+from dispatcher.core.times import SECOND, set_time, timestamp, timestamp_us
 from dispatcher.languages.reasons import format_reason
+from dispatcher.market.changes.agreed_trip import set_bill, with_agreed_trip
 from dispatcher.market.changes.edits import merge_stop
 from dispatcher.market.changes.jobs import (
     check_edit,
     check_vehicle,
-    copy_cheapest,
-    edit_job,
     find_courier_position,
     measure_distance_m,
     plan_after_change,
+    reroute,
     resume,
 )
 from dispatcher.market.job_model import lifecycle
@@ -38,7 +38,6 @@ from dispatcher.market.job_model.stops import (
     find_unretried_stops,
     format_stop_name,
     get_dropoff,
-    get_order_fields,
     get_route,
     get_stop,
     is_returning,
@@ -54,7 +53,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context
 from dispatcher.market.travel.disclosure import disclose_to_client
 from dispatcher.policy.defaults import second_attempt_pause_us
-from dispatcher.pricing.prices import add_waiting, count_follow_up, set_prices
+from dispatcher.pricing.prices import add_waiting
 from gig.v1 import pb
 from matching.loads import LOAD_FIELDS
 
@@ -90,7 +89,7 @@ def draft_follow_up(state: MarketState, job: pb.Job, report: pb.StopReported, at
     if not (missed_stops or has_failed):
         return False
 
-    old_job = copy_message(job)
+    old_job = with_agreed_trip(state, job)
     last_stop = old_job.stops[LAST]
     route = get_route(old_job)
     reach_last_stop(old_job, timestamp(at_us))
@@ -105,15 +104,12 @@ def draft_follow_up(state: MarketState, job: pb.Job, report: pb.StopReported, at
     pause_us = second_attempt_pause_us(state.get_job_policy(job).jobs.nobody_there) if attempts else 0
     position = PositionUpdate(*to_point(last_stop.place.position), drafts.now_us)
 
+    old_job.agreed.pause_seconds += pause_us // SECOND
     try:
-        ahead = attempts or [build_return_stop(job)]
-        new_job = _price_route(state, old_job, route, ahead, pause_us=pause_us, position=position, now_us=drafts.now_us)
+        new_job = reroute(state, old_job, [*route, *(attempts or [build_return_stop(job)])], position, drafts.now_us)
         if is_returning(new_job) and new_job.stops[LAST].place != job.stops[FIRST].place:
-            ahead = [_build_return_to(job.stops[FIRST])]
-            baseline_job = _price_route(
-                state, old_job, route, ahead, pause_us=0, position=position, now_us=drafts.now_us
-            )
-            _limit_prices(new_job, baseline_job, job.follow_up.return_moved_by)
+            to_pickup = reroute(state, old_job, [*route, _build_return_to(job.stops[FIRST])], position, drafts.now_us)
+            _cap_prices(state, new_job, to_pickup, job.follow_up.return_moved_by)
     except InvalidField:
         return False
 
@@ -128,7 +124,7 @@ def draft_follow_up(state: MarketState, job: pb.Job, report: pb.StopReported, at
     new_job.ClearField("arrival")
 
     drafts.add(stop_reported=report)
-    draft_new_stops(state, old_job, new_job, next_stop, by=lifecycle.RULE, position=position, drafts=drafts)
+    draft_new_stops(state, new_job, next_stop, by=lifecycle.RULE, position=position, drafts=drafts)
     return True
 
 
@@ -207,15 +203,14 @@ def choose_follow_up(
         DispatchError: The choice is not possible.
     """
     now_us = context.now_us
+    job = with_agreed_trip(state, job)
     if job.follow_up.called_off_by and choice.step == pb.PROGRESS_STEP_TRY_AGAIN:
         if by == lifecycle.COURIER and job.follow_up.called_off_by != by:
             raise WrongState("CALLED_OFF", "an operator has called this delivery off: ask the desk", job_id=job.job_id)
-        called_off_job = job
-        job = resume(called_off_job)
-        count_follow_up(job.follow_up, called_off_job, job.fare, job.pay)
+        job = resume(job)
 
     next_index = find_first_changeable(job)
-    current_job, paused_us = _convert_pause_to_service(job, next_index, at_us)
+    current_job = _end_pause(job, next_index, at_us)
     behind = get_route(job)[:next_index]
     ahead = get_route(current_job)[next_index:]
     is_return = choice.step == pb.PROGRESS_STEP_RETURN
@@ -228,31 +223,21 @@ def choose_follow_up(
         if is_return:
             new_stops = [_move_to_chosen_place(state, _replace_attempts_with_return(job, ahead), choice)]
             default_return = ahead[LAST] if is_returning(job) else _build_return_to(job.stops[FIRST])
-            limit_job = _price_route(
-                state,
-                current_job,
-                behind,
-                [default_return],
-                pause_us=paused_us,
-                position=visible_position,
-                now_us=now_us,
-            )
+            limit_job = reroute(state, current_job, [*behind, default_return], visible_position, now_us)
         else:
             new_stops = _add_attempt(state, current_job, get_stop(current_job, stop.stop_id), ahead, choice, by)
             limit_job = job
 
         check_edit(state, job, [*behind, *new_stops], now_us, by_operator=True, may_leave_map=by == pb.ACTOR_OPERATOR)
-        new_job = _price_route(
-            state, current_job, behind, new_stops, pause_us=paused_us, position=visible_position, now_us=now_us
-        )
+        new_job = reroute(state, current_job, [*behind, *new_stops], visible_position, now_us)
         check_vehicle(state, new_job, "place")
 
-    _limit_prices(new_job, limit_job, by)
+    _cap_prices(state, new_job, limit_job, by)
     if is_return and choice.HasField("place"):
         new_job.follow_up.return_moved_by = by
 
     next_stop = get_route(new_job)[next_index]
-    plan = draft_new_stops(state, job, new_job, next_stop, by=by, position=visible_position, drafts=context)
+    plan = draft_new_stops(state, new_job, next_stop, by=by, position=visible_position, drafts=context)
     if plan.overload and new_stops[FIRST].loaded.ByteSize():
         raise WrongState("NO_ROOM", "the vehicle has no room for this stop's load", job_id=job.job_id)
 
@@ -262,30 +247,6 @@ def find_first_changeable(job: pb.Job) -> int:
     return max(count_passed_stops(job), find_last_handover(job) + 1)
 
 
-def drop_attempts(state: MarketState, job: pb.Job, stop_ids: Collection[int], context: Context) -> None:
-    """Draft the job without the given second attempts. If they were its only open stops, a return replaces them."""
-    next_index = find_first_changeable(job)
-    route = get_route(job)
-    attempts = [stop for stop in route[next_index:] if stop.stop_id not in stop_ids]
-    if not attempts:
-        choice = pb.Progress(step=pb.PROGRESS_STEP_RETURN)
-        choose_follow_up(state, job, route[LAST], choice, by=lifecycle.RULE, at_us=context.now_us, context=context)
-        return
-
-    # The remaining attempts keep the whole pause.
-    pause_end_us = timestamp_us(route[next_index].after)
-    current_job, pause_us = _convert_pause_to_service(job, next_index, pause_end_us)
-    ahead = [get_stop(current_job, stop.stop_id) for stop in attempts]
-    position = get_pricing_position(state, job, context.now_us, context)
-    new_job = _price_route(state, current_job, route[:next_index], ahead, pause_us, position, context.now_us)
-    _limit_prices(new_job, job, lifecycle.RULE)
-
-    next_stop = get_route(new_job)[next_index]
-    if pause_us:
-        set_time(next_stop.after, pause_end_us)
-    draft_new_stops(state, job, new_job, next_stop, by=lifecycle.RULE, position=position, drafts=context)
-
-
 def price_without_follow_ups(state: MarketState, job: pb.Job, at_us: int, context: Context) -> pb.Job | None:
     """Price the job as if it ended at the courier's position. Return None if its follow-ups cannot be dropped."""
     route = get_route(job)
@@ -293,16 +254,14 @@ def price_without_follow_ups(state: MarketState, job: pb.Job, at_us: int, contex
     if not are_follow_ups(route[next_index:]) or route[LAST].HasField("arrive_time") or job.follow_up.called_off_by:
         return None
 
-    current_job, paused_us = _convert_pause_to_service(job, next_index, at_us)
+    current_job = _end_pause(with_agreed_trip(state, job), next_index, at_us)
     position = get_pricing_position(state, job, at_us, context)
     end = pb.JobStop(purpose=RETURN, is_chosen=True)  # manually chosen stops carry no fee
     end.place.position.latitude, end.place.position.longitude = find_courier_position(state, job, position)
 
     with suppress(InvalidField):  # the job must be able to end even if there is no route to this position
-        shortened_job = _price_route(
-            state, current_job, route[:next_index], [end], pause_us=paused_us, position=position, now_us=context.now_us
-        )
-        _limit_prices(shortened_job, job, lifecycle.COURIER)
+        shortened_job = reroute(state, current_job, [*route[:next_index], end], position, context.now_us)
+        _cap_prices(state, shortened_job, job, lifecycle.COURIER)
         return shortened_job
     return None
 
@@ -314,21 +273,15 @@ def get_pricing_position(state: MarketState, job: pb.Job, at_us: int, context: C
     return disclose_to_client(state, job, state.position_for_pay(job.courier_id, context.live.seen(job.courier_id)))
 
 
-def _convert_pause_to_service(job: pb.Job, index: int, at_us: int) -> tuple[pb.Job, int]:
-    """Return a copy of the job in which the pause before the attempt at route ``index`` counts as service time.
-
-    Also return how much of the pause had elapsed by ``at_us``, in microseconds. That time is still paid.
-    """
-    current_job = copy_message(job)
-    began_us = max(timestamp_us(stop.end_time) for stop in job.stops)
-    previous_stop, attempt = get_route(current_job)[index - 1 : index + 1]
-    pause_us = timestamp_us(attempt.after) - began_us
-    if attempt.purpose != SECOND_ATTEMPT or pause_us <= 0:
-        return current_job, 0
-
-    attempt.ClearField("after")
-    set_duration(previous_stop.service_time, duration_us(previous_stop.service_time) + pause_us)
-    return current_job, min(at_us - began_us, pause_us)
+def _end_pause(job: pb.Job, index: int, at_us: int) -> pb.Job:
+    """Return a copy of the job in which any pause before the attempt at route ``index`` ends at ``at_us``."""
+    job = copy_message(job)
+    attempt = get_route(job)[index]
+    if attempt.purpose == SECOND_ATTEMPT:
+        remaining_s = max(timestamp_us(attempt.after) - at_us, 0) // SECOND
+        job.agreed.pause_seconds = max(job.agreed.pause_seconds - remaining_s, 0)
+        attempt.ClearField("after")
+    return job
 
 
 def _add_attempt(
@@ -393,37 +346,16 @@ def _replace_attempts_with_return(job: pb.Job, ahead: list[pb.JobStop]) -> pb.Jo
 # --- Pricing and drafting the new route
 
 
-def _price_route(
-    state: MarketState,
-    job: pb.Job,
-    behind: list[pb.JobStop],
-    ahead: list[pb.JobStop],
-    pause_us: int,
-    position: PositionUpdate | None,
-    now_us: int,
-) -> pb.Job:
-    """Return the job priced for the stops in ``behind``, followed by a pause and then the stops in ``ahead``."""
-    # Price the pause as service time. Pricing it as a wait for a time window would include every delay so far.
-    paused_stop = copy_message(ahead[FIRST])
-    if pause_us:
-        set_duration(paused_stop.service_time, duration_us(paused_stop.service_time) + pause_us)
-    new_job = edit_job(state, job, [*behind, paused_stop, *ahead[1:]], position, now_us).job
-
-    next_stop = get_route(new_job)[len(behind)]
-    next_stop.ClearField("service_time")
-    next_stop.MergeFrom(pb.JobStop(**get_order_fields(ahead[FIRST])))
-    return new_job
-
-
-def _limit_prices(new_job: pb.Job, limit_job: pb.Job, by: pb.Actor.ValueType) -> None:
-    """Cap the fare of ``new_job`` at that of ``limit_job``. Cap the pay too if the courier made the choice."""
-    pay = copy_cheapest(new_job.pay, limit_job.pay) if by == lifecycle.COURIER else copy_message(new_job.pay)
-    set_prices(new_job, copy_cheapest(new_job.fare, limit_job.fare), pay, limit_job.surge)
+def _cap_prices(state: MarketState, job: pb.Job, limit_job: pb.Job, by: pb.Actor.ValueType) -> None:
+    """Cap a job's fare at that of ``limit_job``. Cap the pay too if the courier made the choice."""
+    job.agreed.fare_adjustment_minor_units -= max(job.fare.total.minor_units - limit_job.fare.total.minor_units, 0)
+    if by == lifecycle.COURIER:
+        job.agreed.pay_adjustment_minor_units -= max(job.pay.total.minor_units - limit_job.pay.total.minor_units, 0)
+    set_bill(state, job)
 
 
 def draft_new_stops(
     state: MarketState,
-    job: pb.Job,
     new_job: pb.Job,
     next_stop: pb.JobStop,
     by: pb.Actor.ValueType,
@@ -431,7 +363,6 @@ def draft_new_stops(
     drafts: Drafts,
 ) -> Plan:
     """Draft the change to ``new_job``, which continues with ``next_stop``, and return the courier's new plan."""
-    count_follow_up(new_job.follow_up, job, new_job.fare, new_job.pay)
     drop_change(new_job, format_reason(explain_return(new_job)))
     # A manually chosen attempt means that the recipient is available now, so it goes ahead of the rest of the tour.
     # It does not pull an earlier open stop forward, because there may be no room yet for the load of a handover.

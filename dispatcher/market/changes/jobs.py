@@ -1,6 +1,6 @@
 """Recalculate a job's trip, prices, promised arrival time and courier plan when its stops change.
 
-``edit_job`` is the entry point for both requested changes and follow-ups to failed stops.
+``edit_job`` is the entry point for requested changes, and ``reroute`` for follow-ups and call-offs.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from dispatcher.core.commands import PositionUpdate
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import clear_fields, copy_message
 from dispatcher.core.times import SECOND, set_time, timestamp_us
+from dispatcher.market.changes.agreed_trip import set_bill
 from dispatcher.market.changes.plans import find_changed_plan
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.loads import find_last_handover
@@ -23,6 +24,7 @@ from dispatcher.market.job_model.stops import (
     FIRST,
     LAST,
     NEVER,
+    ORDERED,
     count_passed_stops,
     deadline_us,
     due_pickup_us,
@@ -33,6 +35,7 @@ from dispatcher.market.job_model.stops import (
     get_route,
     get_route_points,
     is_returning,
+    open_stops,
     to_point,
     to_stop_key,
     with_route,
@@ -156,9 +159,48 @@ def edit_job(
     else:
         here = find_courier_position(state, job, position)
         _price_change(state, job, new_job, here, surge, now_us, is_driven=is_driven)
+        if any(stop.purpose in ORDERED for stop in (*open_stops(job), *open_stops(new_job))):
+            new_job.ClearField("agreed")  # the change is the new agreement
 
     if job.goods != new_job.goods:
         new_job.ClearField("estimated_ready_time")  # only meals need preparation time
+    _update_promise(state, job, new_job, now_us)
+    return Edit(new_job, is_minor)
+
+
+def reroute(
+    state: MarketState, job: pb.Job, route: Sequence[pb.JobStop], position: PositionUpdate | None, now_us: int
+) -> pb.Job:
+    """Return a copy of a job that has an agreed trip, with a new route that continues from the courier's position.
+
+    Raises:
+        InvalidField: The trip cannot be served or priced.
+    """
+    new_job = with_route(job, route)
+    driven = measure_progress(state, job, find_courier_position(state, job, position), now_us)
+    fill_trip(state, new_job, now_us, driven)
+    new_job.follow_up.SetInParent()
+    set_bill(state, new_job)
+    _release_caps(state, job, new_job)
+    check_price(max(new_job.fare.total.minor_units, new_job.pay.total.minor_units), state.policy.currency_code)
+    _update_promise(state, job, new_job, now_us)
+    return new_job
+
+
+def _release_caps(state: MarketState, job: pb.Job, new_job: pb.Job) -> None:
+    """Let a cheaper route use up what a price cap has waived, so that the same stops are not discounted twice."""
+    agreed = new_job.agreed
+    for name, old, new in (
+        ("fare_adjustment_minor_units", job.fare, new_job.fare),
+        ("pay_adjustment_minor_units", job.pay, new_job.pay),
+    ):
+        adjustment = getattr(agreed, name)
+        saving = max(old.total.minor_units - new.total.minor_units, 0)
+        setattr(agreed, name, max(adjustment, min(adjustment + saving, 0)))
+    set_bill(state, new_job)
+
+
+def _update_promise(state: MarketState, job: pb.Job, new_job: pb.Job, now_us: int) -> None:
     move_arrival(state, job, new_job, now_us)
     if (
         deadline_us(job) != deadline_us(new_job)
@@ -167,7 +209,6 @@ def edit_job(
     ):
         _set_promise(new_job, compute_promise_us(new_job, state.get_job_rules(job)))
     _extend_promise(state, new_job)
-    return Edit(new_job, is_minor)
 
 
 def _move_due_pickup(state: MarketState, job: pb.Job, new_job: pb.Job, now_us: int) -> None:

@@ -23,7 +23,7 @@ from dispatcher.market.couriers import decide as couriers
 from dispatcher.market.engine import apply, deadline_decisions, pseudonymisation, snapshot
 from dispatcher.market.forecasts import advice
 from dispatcher.market.jobs import resumption
-from dispatcher.market.operations import late_reports, policy_and_zones, steps
+from dispatcher.market.operations import policy_and_zones, steps
 from dispatcher.market.payments import accounts, evidence, settlement, wages
 from dispatcher.market.rounds import availability, unfilled, waits
 from dispatcher.market.rounds import decide as rounds
@@ -66,11 +66,10 @@ for _feature in _FEATURES:
     for _module in iter_modules(import_module(f"dispatcher.market.{_feature}").__path__):
         import_module(f"dispatcher.market.{_feature}.{_module.name}")
 
-_PREPARERS: dict[Kind, Callable[[MarketState, Any, Context], None]] = {
-    pb.ReportProgressRequest: resumption.prepare_report,
-    pb.INTERVENTION_KIND_COMPLETE_JOB: steps.prepare_completion,
-    pb.INTERVENTION_KIND_RECORD_STEP: steps.prepare_completion,
-    pb.INTERVENTION_KIND_ACCEPT_REPORT: late_reports.prepare_acceptance,
+_RESTORATIONS: dict[Kind, Callable[[MarketState, Any, Context], resumption.Restoration | None]] = {
+    pb.ReportProgressRequest: resumption.find_restoration,
+    pb.INTERVENTION_KIND_COMPLETE_JOB: steps.find_restoration,
+    pb.INTERVENTION_KIND_RECORD_STEP: steps.find_restoration,
 }
 
 
@@ -233,23 +232,31 @@ class Market:
     def iter_preparations(self, command: Command, now_us: int) -> Iterator[list[Event]]:
         """Yield the events that must be applied before a command is decided. Apply each batch before taking the next.
 
-        These are needed only for reports about a job that is no longer assigned to the courier.
+        These only restore a job to a courier who lost it with their signal. The command is first tried on a view of the
+        restored state, so that a rejected command logs nothing.
+
+        Raises:
+            DispatchError: The command is rejected.
         """
-        prepare = _PREPARERS.get(command.kind)
-        if prepare is None:
+        find_restoration = _RESTORATIONS.get(command.kind)
+        if find_restoration is None or self.find_subject(command.request_key) is not None:
             return
 
-        while self.find_subject(command.request_key) is None:
+        trial = Context(self.state, now_us, command)
+        restoration = find_restoration(self.state, command.request, trial)
+        view = restoration and resumption.view_restored(self.state, restoration, trial)
+        if not view:
+            return
+        RULES[command.kind](view, command.request, Context(view, now_us, command))
+
+        while True:
             context = Context(self.state, now_us, command)
-            prepare(self.state, command.request, context)
+            if restoration := find_restoration(self.state, command.request, context):
+                resumption.draft_restoration(self.state, restoration, context)
             if not context.events:
                 return
 
-            if context.events[0].HasField("operator_acted"):  # only a cancellation involves money
-                settlement.settle(self.state, context, now_us)
-                accounts.book(self.state, context.events)
-            else:
-                wages.drop_job_pay(self.state, context.events)
+            wages.drop_job_pay(self.state, context.events)
             mark_legs(self.state, context.events)
             yield context.events
 

@@ -131,9 +131,16 @@ def take_cash(job: pb.Job, report: pb.StopReport, booked: int = 0) -> pb.Posting
     if report.courier_id == job.courier_id:
         taken.reason = report.cash.reason
 
+    postings = build_cash_postings(job, report.courier_id, CASH_ON_DELIVERY, amount - fare)
+    postings.MergeFrom(build_cash_postings(job, report.courier_id, CASH_FARE, fare))
+    return postings
+
+
+def build_cash_postings(job: pb.Job, courier_id: str, line: pb.PriceLineKind.ValueType, amount: int) -> pb.Postings:
+    """Return the postings for cash that a courier has collected for goods or for a fare."""
     postings = pb.Postings(currency_code=job.fare.total.currency_code)
-    for line, account, part in ((CASH_ON_DELIVERY, CLIENT_CASH, amount - fare), (CASH_FARE, CLIENT, fare)):
-        if part:
-            postings.transfers.add(account=COURIER_CASH, holder_id=report.courier_id, minor_units=-part, line=line)
-            postings.transfers.add(account=account, holder_id=job.client_id, minor_units=part, line=line)
+    if amount:
+        account = CLIENT if line == CASH_FARE else CLIENT_CASH
+        postings.transfers.add(account=COURIER_CASH, holder_id=courier_id, minor_units=-amount, line=line)
+        postings.transfers.add(account=account, holder_id=job.client_id, minor_units=amount, line=line)
     return postings

@@ -22,6 +22,7 @@ from dispatcher.core.stops import find_latest_attempt as find_latest_attempt
 from dispatcher.core.stops import get_dropoff as get_dropoff
 from dispatcher.core.stops import get_route as get_route
 from dispatcher.core.stops import to_point as to_point
+from dispatcher.core.stops import was_reached as was_reached
 from dispatcher.core.times import duration_us, set_time, timestamp_us
 from gig.v1 import pb
 
@@ -40,6 +41,7 @@ BETWEEN = pb.STOP_PURPOSE_BETWEEN
 SECOND_ATTEMPT = pb.STOP_PURPOSE_SECOND_ATTEMPT
 RETURN = pb.STOP_PURPOSE_RETURN
 HANDOVER = pb.STOP_PURPOSE_HANDOVER
+ORDERED = (PICKUP, BETWEEN, DROPOFF)
 PARCEL = pb.GOODS_PARCEL
 _PURPOSE_NAMES = {
     PICKUP: "pickup",
@@ -219,10 +221,12 @@ def count_passed_stops(job: pb.Job) -> int:
     return sum(stop.HasField("arrive_time") or stop.HasField("end_time") for stop in get_route(job)[:LAST])
 
 
-def was_reached(stop: pb.JobStop) -> bool:
-    """Return whether the courier got to a stop, meaning that they served it or failed it on site."""
-    is_failed_there = stop.state == pb.STOP_STATE_FAILED and (stop.nobody_there or stop.HasField("arrive_time"))
-    return stop.state == pb.STOP_STATE_SERVED or is_failed_there
+def is_left_out(job: pb.Job, stop: pb.JobStop) -> bool:
+    """Return whether a stop has failed only because the job was called off."""
+    if job.HasField("agreed") or not job.follow_up.called_off_by:
+        return stop.is_called_off
+    # In older logs, such stops are recognisable only by their common end time.
+    return stop.state == pb.STOP_STATE_FAILED and stop.end_time == get_dropoff(job).end_time and not stop.nobody_there
 
 
 def is_returning(job: pb.Job) -> bool:

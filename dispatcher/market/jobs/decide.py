@@ -271,12 +271,7 @@ def draft_cancellation(
     drafts: Drafts,
 ) -> None:
     """Draft the events that cancel a job before pickup, with the fee and compensation set by the policy."""
-    if job.state == lifecycle.OFFERED:
-        for offer in get_open_offers(state, job.offer_id):
-            drafts.add(offer_answered=build_withdrawal(offer, f"{_ACTOR_NAMES[by]} cancelled"))
-
-    fee = build_late_fee(state, job, by, finding.fault, now_us)
-    end_reservation_or_offer(state, job, pb.RESERVATION_END_CANCELLED, f"{_ACTOR_NAMES[by]} cancelled", drafts, fee)
+    withdraw_offers(state, job, by, drafts, build_late_fee(state, job, by, finding.fault, now_us))
 
     policy = state.get_job_policy(job)
     has_courier = job.state in lifecycle.HELD
@@ -301,6 +296,24 @@ def draft_cancellation(
         end_closing_shift(state, job.courier_id, event.job_cancelled.postings, now_us, drafts)
 
 
+def withdraw_offers(
+    state: MarketState, job: pb.Job, by: pb.Actor.ValueType, drafts: Drafts, fee: pb.Postings | None = None
+) -> None:
+    """Withdraw the offers and end the reservation of a job that is being cancelled, the latter with any ``fee``."""
+    reason = f"{_ACTOR_NAMES[by]} cancelled"
+    if job.state == lifecycle.OFFERED:
+        for offer in get_open_offers(state, job.offer_id):
+            drafts.add(offer_answered=build_withdrawal(offer, reason))
+    end_reservation_or_offer(state, job, pb.RESERVATION_END_CANCELLED, reason, drafts, fee)
+
+
+def list_served_charges(state: MarketState, job: pb.Job, *, is_driven: bool = False) -> list[pb.PriceLine]:
+    """Return the fare lines of a job that ends early, as far as the last stop reached."""
+    if is_driven or job.follow_up.called_off_by or was_reached(get_dropoff(job)):
+        return list(job.fare.lines)  # the fare already matches the trip so far
+    return prorate_fare(job, measure_served_part(state, job))
+
+
 def draft_failure(state: MarketState, job: pb.Job, failed: pb.JobFailed, drafts: Drafts) -> pb.JobFailed:
     """Draft a JobFailed event from ``failed``, add its ledger postings and return it.
 
@@ -310,11 +323,8 @@ def draft_failure(state: MarketState, job: pb.Job, failed: pb.JobFailed, drafts:
     """
     is_ride = job.kind == pb.JOB_KIND_RIDE
     is_failed_by_driver = is_ride and failed.by != pb.ACTOR_OPERATOR
-    is_reached = was_reached(get_dropoff(job)) or (is_failed_by_driver and _is_driven(state, job, drafts.now_us))
-    if job.follow_up.called_off_by or is_reached:  # the fare already matches the trip so far
-        fare_lines = list(job.fare.lines)
-    else:
-        fare_lines = prorate_fare(job, measure_served_part(state, job))
+    is_driven = is_failed_by_driver and _is_driven(state, job, drafts.now_us)
+    fare_lines = list_served_charges(state, job, is_driven=is_driven)
 
     owes_return = job.HasField("follow_up") and any(stop.nobody_there for stop in job.stops)
     if failed.fault == pb.FAULT_CLIENT or (owes_return and failed.by != pb.ACTOR_OPERATOR):

@@ -25,7 +25,7 @@ from dispatcher.market.job_model.cash import takes_cash
 from dispatcher.market.job_model.lifecycle import FOLLOW_UP_STEPS, PROGRESS_STEPS, Step, build_release_event, next_state
 from dispatcher.market.job_model.loads import compute_kept_us, extract_courier_part
 from dispatcher.market.job_model.promises import build_trip
-from dispatcher.market.job_model.schedule import Visit
+from dispatcher.market.job_model.schedule import Visit, get_priced_legs, set_legs
 from dispatcher.market.job_model.stops import (
     FIRST,
     HANDOVER,
@@ -36,12 +36,14 @@ from dispatcher.market.job_model.stops import (
     find_latest_attempt,
     format_stop_name,
     get_dropoff,
+    get_route,
     get_stop,
     is_returning,
     open_stops,
     ready_us,
     to_point,
     trip_begun_us,
+    with_route,
 )
 from dispatcher.market.jobs.decide import draft_failure
 from dispatcher.market.jobs.plan_repair import keep_plan_valid
@@ -483,6 +485,20 @@ def compute_job_top_up(state: MarketState, job: pb.Job, at_us: int) -> pb.PriceL
         floors.TRIP: (at_us - trip_begun_us(job), job.trip_distance_metres),
     }
     return floors.build_top_up_line(state.job_floors(job), work, job.pay.total.minor_units, state.policy.currency_code)
+
+
+def compute_part_top_up(
+    state: MarketState, job: pb.Job, end: int, pay_lines: list[pb.PriceLine], at_us: int
+) -> list[pb.PriceLine]:
+    """Return any top-up for the part of a job that ended with the handover at route index ``end``."""
+    *behind, handover = get_route(job)[: end + 1]
+    part = with_route(job, [*behind, pb.JobStop(place=handover.place)])
+    set_legs(part, get_priced_legs(job)[: end + 1], trip_s=0)
+    part.pay.total.minor_units = sum(line.minor_units for line in pay_lines)
+    part.ClearField("kept")
+
+    top_up = compute_job_top_up(state, part, at_us)
+    return [] if top_up is None else [top_up]
 
 
 def _give_up(

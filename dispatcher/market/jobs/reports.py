@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from dispatcher.core import money
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copy_message
-from dispatcher.core.times import timestamp, timestamp_us
+from dispatcher.core.times import DAY_US, timestamp, timestamp_us
 from dispatcher.market.changes.jobs import remove_call_off
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import compute_due_at, differs_from_due, take_cash
@@ -19,21 +19,21 @@ from dispatcher.market.job_model.stops import (
     FIRST,
     HANDOVER,
     LAST,
+    PICKUP_ID,
     find_latest_attempt,
-    find_unretried_stops,
     get_dropoff,
-    get_route,
     get_stop,
+    is_left_out,
     to_point,
 )
 from dispatcher.market.payments.odometer import JITTER_M
 from dispatcher.market.shared.job_checks import get_job_or_past
-from dispatcher.market.shared.late_work import draft_late_reports, find_courier_work, view_as_reported
+from dispatcher.market.shared.late_work import draft_late_report, find_courier_work, view_as_reported
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context
 from dispatcher.policy.defaults import max_cash_minor_units
-from dispatcher.pricing.prices import TOP_UP
+from dispatcher.pricing.prices import build_waiting_line
 from geo.travel.models import scalar_great_circle_m
 from gig.v1 import pb
 
@@ -177,12 +177,24 @@ def _replaces_cash(job: pb.Job, report: pb.StopReport, progress: pb.Progress) ->
     return (report.cash.minor_units, report.cash.tip_minor_units) != (taken.minor_units, taken.tip_minor_units)
 
 
-def _lowers_top_up(job: pb.Job, work: pb.InterruptedJob, report: pb.StopReport) -> bool:
-    """Return whether the courier's first completion report predates the desk's end time, on which a top-up is based."""
-    is_end = (report.stop, report.step) == (job.stops[LAST].stop_id, COMPLETED)
-    is_first = not any(other.courier_id and other.step == COMPLETED for other in work.recorded)
-    has_top_up = job.ended_by == lifecycle.OPERATOR and any(line.kind == TOP_UP for line in job.pay.lines)
-    return is_end and is_first and has_top_up and timestamp_us(report.time) < timestamp_us(job.end_time)
+def _adds_time(state: MarketState, job: pb.Job, work: pb.InterruptedJob, report: pb.StopReport) -> bool:
+    """Return whether a report about a finished stop gives a time that was not known, and on which money depends."""
+    timed = [other for other in (*work.recorded, *work.waiting) if other.is_timed and other.stop == report.stop]
+    arrived_us = timestamp_us(get_stop(job, report.stop).arrive_time)
+    arrived_us = next((timestamp_us(other.time) for other in timed if other.step == ARRIVED), arrived_us)
+    left_us = next((timestamp_us(other.time) for other in timed if other.step != ARRIVED), 0)
+    is_estimated = job.ended_by == lifecycle.OPERATOR
+    at_us = timestamp_us(report.time)
+
+    def prices_wait(from_us: int, until_us: int) -> bool:
+        tariffs = state.fare_tariff(job), state.pay_tariff(job)
+        return any(build_waiting_line(tariff, "", from_us, until_us) for tariff in tariffs)
+
+    if not report.is_timed:
+        return False
+    if report.step == ARRIVED:
+        return not arrived_us and bool(left_us or is_estimated) and prices_wait(at_us, left_us or at_us + DAY_US)
+    return is_estimated and not left_us and (bool(state.job_floors(job)) or prices_wait(arrived_us or at_us, at_us))
 
 
 def adds_information(earlier: Iterable[pb.StopReport], report: pb.StopReport, progress: pb.Progress) -> bool:
@@ -193,36 +205,17 @@ def adds_information(earlier: Iterable[pb.StopReport], report: pb.StopReport, pr
     return progress.HasField("cash_minor_units") and report.cash.minor_units != matches[LAST].cash.minor_units
 
 
-def prepend_skipped_reports(job: pb.Job, work: pb.InterruptedJob, report: pb.StopReport) -> list[pb.StopReport]:
-    """Return a late report, preceded by the implied reports for any stops that the courier has not yet finished."""
-    if report.step != COMPLETED:
-        return [report]
-
-    ends = [other for other in (*work.recorded, *work.waiting, *work.refused) if other.step != ARRIVED]
-    ended_ids = {other.stop for other in ends}
-    implied_reports = [other for other in build_skipped_reports(job, report) if other.stop not in ended_ids]
-
-    if report.stop == get_dropoff(job).stop_id:
-        reported_ids = {other.stop for other in ends if other.courier_id}  # the others are derived from the stops
-        implied_reports += [
-            _build_report_with_due_cash(job, report.courier_id, stop, COMPLETED, timestamp_us(report.time))
-            for stop in _find_stops_called_off(job)
-            if stop.stop_id not in reported_ids
-        ]
-    return [*implied_reports, report]
-
-
-def _find_stops_called_off(job: pb.Job) -> list[pb.JobStop]:
-    """Return the stops before the drop-off that failed only because the job was called off."""
-    if not job.follow_up.called_off_by:
-        return []
-
-    dropoff = get_dropoff(job)
-    return [
-        stop
-        for stop in find_unretried_stops(get_route(job))
-        if stop.stop_id != dropoff.stop_id and stop.end_time == dropoff.end_time and not stop.nobody_there
-    ]
+def build_late_report(
+    state: MarketState, job: pb.Job, courier_id: str, progress: pb.Progress, at_us: int, field: str
+) -> pb.StopReport:
+    """Build a StopReport with everything that the job's record needs to know about a call."""
+    report = build_stop_report(state, job, courier_id, progress, at_us, field)
+    report.is_timed = progress.HasField("occurred_time")
+    report.is_stop_failure = (
+        progress.step == FAILED and bool(progress.stop or progress.nobody_there) and report.stop != PICKUP_ID
+    )
+    report.nobody_there = report.is_stop_failure and progress.nobody_there
+    return report
 
 
 def keep_late_report(state: MarketState, request: pb.ReportProgressRequest, context: Context) -> bool:
@@ -249,24 +242,21 @@ def keep_late_report(state: MarketState, request: pb.ReportProgressRequest, cont
     if progress.stop == resumed_job.stops[LAST].stop_id:  # the fare was due at the original drop-off
         reported_job = resumed_job
 
-    report = build_stop_report(state, reported_job, courier_id, progress, at_us, "progress")
-    is_new = adds_information(work.recorded, report, progress) or _lowers_top_up(job, work, report)
+    report = build_late_report(state, reported_job, courier_id, progress, at_us, "progress")
+    adds_time = _adds_time(state, job, work, report)
+    is_new = adds_time or adds_information(work.recorded, report, progress)
     is_new |= reported_job is not job and _replaces_cash(job, report, progress)
 
     if job.job_id in state.couriers[courier_id].job_ids:
         stop = get_stop(job, report.stop)
         needs_operator = stop.is_chosen or job.follow_up.called_off_by == lifecycle.OPERATOR
         is_work = stop.state == pb.STOP_STATE_REMOVED or (needs_operator and report.step == COMPLETED)
+        is_work |= is_left_out(job, stop) and (report.step == ARRIVED or report.is_stop_failure)
     else:
         is_work = bool(work.recorded or work.waiting) or progress.step not in GIVING_UP
 
-    if report.step == FAILED and get_stop(job, report.stop) in _find_stops_called_off(job):
-        # Without this report, a later one for the drop-off would imply that the stop was served.
-        is_work = True
-        is_new |= not any(other.courier_id and other.stop == report.stop for other in work.recorded)
-
     if not (is_work or progress.HasField("cash_minor_units")) or not is_new:
         return False
-    if adds_information(work.waiting, report, progress):
-        draft_late_reports(job, work, prepend_skipped_reports(job, work, report), progress.reason, context)
+    if adds_time or adds_information(work.waiting, report, progress):
+        draft_late_report(job, work, report, progress.reason, context)
     return True

@@ -6,6 +6,10 @@ dispatcher.market.jobs.reports).
 
 from __future__ import annotations
 
+from collections import ChainMap, OrderedDict
+from dataclasses import replace
+from typing import NamedTuple, cast
+
 from dispatcher.core import commands
 from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import copy_message
@@ -13,11 +17,20 @@ from dispatcher.core.times import duration_us, timestamp, timestamp_us
 from dispatcher.market.couriers.shifts import begin_shift
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import build_requeue_event
-from dispatcher.market.job_model.stops import FIRST, PICKUP_ID, to_point, to_stop_key
+from dispatcher.market.job_model.stops import (
+    FIRST,
+    PICKUP_ID,
+    end_stop,
+    get_open_stop_keys,
+    get_route,
+    to_plan_stop,
+    to_point,
+    to_stop_key,
+)
 from dispatcher.market.jobs.progress import compute_occurrence, read_report
 from dispatcher.market.jobs.reports import GIVING_UP
 from dispatcher.market.rounds.offers import accept, build_withdrawal, fill_jobs_and_pay, get_open_offers
-from dispatcher.market.rounds.plan_checks import plan_with_job
+from dispatcher.market.rounds.plan_checks import Plan, plan_with_job
 from dispatcher.market.shared.job_limit import max_urgent_jobs
 from dispatcher.market.state.couriers import iter_admission_problems
 from dispatcher.market.state.drafts import Drafts
@@ -28,41 +41,94 @@ from geo.units import to_e7
 from gig.v1 import pb
 
 
-def prepare_report(state: MarketState, request: pb.ReportProgressRequest, context: Context) -> None:
-    """Draft the next step, if any, in restoring an interrupted job to the courier who is reporting on it."""
+class Restoration(NamedTuple):
+    """An interrupted job that goes back to its courier, with their report and their last known position."""
+
+    interrupted: pb.InterruptedJob
+    progress: pb.Progress
+    position: commands.PositionUpdate | None
+
+
+def find_restoration(state: MarketState, request: pb.ReportProgressRequest, context: Context) -> Restoration | None:
+    """Return the restoration that a courier's report asks for, if it is possible."""
     interrupted = state.incidents.interrupted.get((request.progress.job_id, request.courier_id))
-    if interrupted is not None and request.progress.step not in GIVING_UP:
-        return_job(state, interrupted, request, context.live.seen(request.courier_id), context)
+    job = state.jobs.get(request.progress.job_id)
+    if interrupted is None or job is None or request.progress.step in GIVING_UP:
+        return None
+    if not can_return(state, job, interrupted, context.now_us):
+        return None
+    return Restoration(interrupted, request.progress, context.live.seen(request.courier_id))
 
 
-def return_job(
-    state: MarketState,
-    interrupted: pb.InterruptedJob,
-    request: pb.ReportProgressRequest,
-    position: commands.PositionUpdate | None,
-    context: Context,
-) -> None:
-    """Draft the next step in restoring an interrupted job to its courier, who was last seen at ``position``.
+def view_restored(state: MarketState, restoration: Restoration, context: Context) -> MarketState | None:
+    """Return a view of the state as it would be after a restoration, or None if the courier has no room for the job."""
+    interrupted, progress, _ = restoration
+    job = copy_message(state.jobs[interrupted.job_id])
+    courier = copy_message(state.couriers[interrupted.courier_id])
+    for stop in get_route(job):
+        stop.state = pb.STOP_STATE_OPEN
+    view = state.with_jobs(job)
 
-    The steps resume the shift, requeue the job and accept it again. Nothing is drafted if it cannot be restored.
-    """
-    now_us = context.now_us
-    job = state.jobs.get(interrupted.job_id)
+    stops = [to_plan_stop(key, context.now_us) for key in get_open_stop_keys(job)]
+    if courier.state != pb.COURIER_STATE_OFFLINE:
+        plan = _plan_restoration(view, restoration, context.now_us)
+        if plan.overload:
+            return None
+        stops = plan.stops
+
+    job.state = lifecycle.ASSIGNED
+    job.courier_id = courier.courier_id
+    job.assign_time.CopyFrom(interrupted.assign_time)
+    first_index = len(context.events)
+    _draft_lost_steps(view, job, interrupted, progress, stops, context)
+    for event in context.events[first_index:]:
+        if event.HasField("courier_arrived"):
+            job.state = lifecycle.AT_PICKUP
+            job.stops[FIRST].arrive_time.CopyFrom(event.courier_arrived.occurred.time)
+        else:
+            end_stop(job, job.stops[FIRST], event.job_picked_up.occurred.time)
+            stops = stops[1:]
+
+    courier.job_ids.append(job.job_id)
+    del courier.plan[:]
+    courier.plan.extend(stops)
+    view.couriers = cast("dict[str, pb.Courier]", ChainMap({courier.courier_id: courier}, state.couriers))
+    view.incidents = replace(state.incidents, interrupted=OrderedDict())
+    return view
+
+
+def draft_restoration(state: MarketState, restoration: Restoration, context: Context) -> None:
+    """Draft the next step of a restoration: resume the shift, requeue the job, or accept it again."""
+    interrupted, progress, position = restoration
+    job = state.jobs[interrupted.job_id]
     courier = state.couriers[interrupted.courier_id]
-    if job is None or not can_return(state, job, interrupted, now_us):
-        return
 
     if courier.state == pb.COURIER_STATE_OFFLINE:
         _continue_shift(state, courier, job, interrupted, position, context)
     elif job.state == lifecycle.EXPIRED:
         context.add(job_queued=build_requeue_event(job))
-    else:
-        plan = plan_with_job(state, courier, job.job_id, state.position_delta(interrupted.courier_id, position), now_us)
-        if not plan.overload:
-            _give_back(state, job, interrupted, plan.stops, now_us, context)
-            _repeat_arrival(interrupted, request.progress, context)
-            if to_stop_key(plan.stops[0]) == state.visits[job.job_id][FIRST].key:
-                _imply_pickup(state, job, interrupted, request.progress, context)
+    elif not (plan := _plan_restoration(state, restoration, context.now_us)).overload:
+        _give_back(state, job, interrupted, plan.stops, context.now_us, context)
+        _draft_lost_steps(state, job, interrupted, progress, plan.stops, context)
+
+
+def _plan_restoration(state: MarketState, restoration: Restoration, now_us: int) -> Plan:
+    courier_id = restoration.interrupted.courier_id
+    position_delta = state.position_delta(courier_id, restoration.position)
+    return plan_with_job(state, state.couriers[courier_id], restoration.interrupted.job_id, position_delta, now_us)
+
+
+def _draft_lost_steps(
+    state: MarketState,
+    job: pb.Job,
+    interrupted: pb.InterruptedJob,
+    progress: pb.Progress,
+    plan: list[pb.PlanStop],
+    context: Context,
+) -> None:
+    _repeat_arrival(interrupted, progress, context)
+    if to_stop_key(plan[0]) == state.visits[job.job_id][FIRST].key:
+        _imply_pickup(state, job, interrupted, progress, context)
 
 
 def can_return(state: MarketState, job: pb.Job, interrupted: pb.InterruptedJob, now_us: int) -> bool:

@@ -13,7 +13,8 @@ from dispatcher.ledger import journal
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import differs_from_due, take_cash
 from dispatcher.market.job_model.orders import to_job_spec
-from dispatcher.market.job_model.stops import FIRST, LAST, get_dropoff, get_stop
+from dispatcher.market.job_model.record import Record
+from dispatcher.market.job_model.stops import FIRST, LAST, get_dropoff, get_route, get_stop
 from dispatcher.market.jobs.decide import place_new
 from dispatcher.market.jobs.progress import compute_job_top_up
 from dispatcher.market.jobs.reports import COMPLETED, build_stop_report
@@ -22,7 +23,8 @@ from dispatcher.market.payments.settlement import hold_new_bill
 from dispatcher.market.shared.interventions import get_job_fields, record_intervention
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
-from dispatcher.pricing.prices import TOP_UP, append_line, remove_lines, set_final_fare
+from dispatcher.pricing.bill import select_lines
+from dispatcher.pricing.prices import METER, TOP_UP, append_line, remove_lines, set_final_fare
 from gig.v1 import pb
 
 
@@ -72,9 +74,9 @@ def correct_cash(state: MarketState, request: pb.InterveneRequest, context: Cont
     if correction.cash_minor_units == booked:
         raise InvalidField("correction.cash_minor_units", "matches the amount already recorded", "NOTHING_TO_CORRECT")
 
-    # If the stop came before a handover, the previous courier collected the cash.
-    reports = (event.cash_reported.report for event in history)
-    courier_id = next((report.courier_id for report in reports if report.stop == stop.stop_id), job.courier_id)
+    record = Record.read(job, history)
+    calls = (call for call in reversed(record.calls.values()) if record.locate(call) == stop.stop_id)
+    courier_id = next((call.report.courier_id for call in calls), job.courier_id)
     progress = pb.Progress(
         step=COMPLETED, stop=stop.stop_id, cash_minor_units=correction.cash_minor_units, cash_reason=request.reason
     )
@@ -112,7 +114,10 @@ def correct_fare(state: MarketState, request: pb.InterveneRequest, context: Cont
     if fare == old_fare:
         raise InvalidField("correction.fare_minor_units", "is already the ride's fare", "NOTHING_TO_CORRECT")
 
-    reprice_ended_job(state, job, fare, pb.REASON_CODE_CORRECTED_FARE)
+    old_job = copy_message(job)
+    remove_lines(job.pay, TOP_UP)
+    set_final_fare(job, fare, pb.REASON_CODE_CORRECTED_FARE)
+    finish_prices(state, job, old_job)
     record_intervention(
         context, request.kind, request, **get_job_fields(job), fare_minor_units=fare, earlier_fare_minor_units=old_fare
     )
@@ -132,34 +137,26 @@ def correct_fare(state: MarketState, request: pb.InterveneRequest, context: Cont
     return job.job_id
 
 
-def reprice_ended_job(
-    state: MarketState, job: pb.Job, fare: int | None, code: pb.ReasonCode.ValueType, end_us: int = 0
-) -> None:
-    """Set a completed job's final fare and top up its pay to the per-job floor.
+def finish_prices(state: MarketState, job: pb.Job, old_job: pb.Job) -> None:
+    """Top up a finished job's new pay to the per-job floor, and let the cash that was due follow a new final fare."""
+    cash = job.stops[LAST].cash_taken
+    is_final = select_lines(job.fare, METER) or select_lines(old_job.fare, METER)
+    if job.pays_cash and is_final and job.stops[LAST].HasField("cash_taken"):
+        cash.due_minor_units = max(
+            cash.due_minor_units + job.fare.total.minor_units - old_job.fare.total.minor_units, 0
+        )
 
-    Args:
-        state: The market state.
-        job: The completed job, which is modified in place.
-        fare: The final fare in minor units, or None to leave it unchanged.
-        code: Whether the fare came from the taximeter or an operator.
-        end_us: The job's actual end in market time, if newly known. If 0, the original pay floor is kept.
-    """
-    was_topped_up = any(line.kind == TOP_UP for line in job.pay.lines)
-    old_pay = job.pay.total.minor_units
-    remove_lines(job.pay, TOP_UP)
-
-    if fare is not None:
-        cash = job.stops[LAST].cash_taken
-        if job.pays_cash and job.stops[LAST].HasField("cash_taken"):
-            cash.due_minor_units = max(cash.due_minor_units + fare - job.fare.total.minor_units, 0)
-        set_final_fare(job, fare, code)
-
-    top_up = compute_job_top_up(state, job, end_us or timestamp_us(job.end_time)) or pb.PriceLine()
+    top_up = compute_job_top_up(state, job, timestamp_us(job.end_time)) or pb.PriceLine()
     # The floors may have changed since the job ended. Its floor equalled its pay if topped up, and was lower otherwise.
-    shortfall = max(old_pay - job.pay.total.minor_units, 0)
-    if not end_us and (was_topped_up or top_up.minor_units > shortfall):
+    shortfall = max(old_job.pay.total.minor_units - job.pay.total.minor_units, 0)
+    if _list_work(job) == _list_work(old_job) and (select_lines(old_job.pay, TOP_UP) or top_up.minor_units > shortfall):
         top_up = pb.PriceLine(kind=TOP_UP, minor_units=shortfall, why=journal.CORRECTION)
     append_line(job.pay, top_up)
+
+
+def _list_work(job: pb.Job) -> list[object]:
+    """Return the facts on which a job's pay floor depends."""
+    return [job.outcome, job.end_time, job.stops[FIRST].end_time, [stop.stop_id for stop in get_route(job)]]
 
 
 # --- Charges

@@ -34,7 +34,7 @@ def cancel_job(state: MarketState, request: pb.InterveneRequest, context: Contex
     """Cancel an active job. If goods are on board, they are returned first; otherwise, the job ends immediately."""
     job = state.job(context.item_id)
     if not lifecycle.has_goods_aboard(job):
-        return end_now(state, request, context)
+        return _end_now(state, request, context)
 
     record_intervention(context, pb.INTERVENTION_KIND_CANCEL_JOB, request, **get_job_fields(job))
     fault = request.fault or pb.FAULT_PLATFORM
@@ -47,13 +47,10 @@ def cancel_job(state: MarketState, request: pb.InterveneRequest, context: Contex
     return job.job_id
 
 
-def end_now(
-    state: MarketState, request: pb.InterveneRequest, context: Context, shortened_job: pb.Job | None = None
-) -> str:
+def _end_now(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """End a job immediately. Before pickup, the policy's cancellation table applies; after pickup, the job fails.
 
-    A courier who has picked up the job is paid in full. See ``draft_failure`` for what the client pays. The prices of
-    ``shortened_job``, if given, replace those of a job that has been picked up.
+    A courier who has picked up the job is paid in full. See ``draft_failure`` for what the client pays.
     """
     job = state.job(context.item_id)
     after_pickup = job.state == lifecycle.PICKED_UP
@@ -82,10 +79,8 @@ def end_now(
         why=OPERATOR_DECIDED,
         by=pb.ACTOR_OPERATOR,
         policy_version=state.get_job_policy(job).version,
-        fare=shortened_job.fare if shortened_job else None,
-        pay=shortened_job.pay if shortened_job else None,
     )
-    failed = draft_failure(state, shortened_job or job, failed, context)
+    failed = draft_failure(state, job, failed, context)
     end_closing_shift(state, job.courier_id, failed.postings, context.now_us, context)
     return job.job_id
 

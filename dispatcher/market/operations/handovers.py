@@ -10,14 +10,14 @@ from collections.abc import Iterator, Sequence
 
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
-from dispatcher.core.messages import copy_message
-from dispatcher.core.times import SECOND, timestamp
+from dispatcher.core.times import timestamp
 from dispatcher.ledger import journal
+from dispatcher.market.changes.agreed_trip import set_bill, with_agreed_trip
+from dispatcher.market.changes.cancellation_fees import build_compensation_lines
 from dispatcher.market.changes.jobs import find_courier_position
 from dispatcher.market.couriers.shifts import end_closing_shift, end_shift
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.loads import extract_courier_part, find_last_handover
-from dispatcher.market.job_model.promises import build_trip
+from dispatcher.market.job_model.loads import compute_kept_us, extract_courier_part, find_last_handover
 from dispatcher.market.job_model.schedule import get_priced_legs
 from dispatcher.market.job_model.stops import (
     FIRST,
@@ -30,7 +30,7 @@ from dispatcher.market.job_model.stops import (
     to_point,
     with_route,
 )
-from dispatcher.market.jobs.progress import compute_job_top_up
+from dispatcher.market.jobs.progress import compute_part_top_up
 from dispatcher.market.operations.assignments import (
     AGREED,
     build_checked_plan,
@@ -54,19 +54,8 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.disclosure import is_near_home
 from dispatcher.market.travel.trips import fill_trip, measure_progress
-from dispatcher.pricing.prices import (
-    CARRIED_OVER,
-    FROM_EARLIER_PRICE,
-    METER,
-    Served,
-    append_line,
-    get_applied_surge,
-    price_job,
-    prorate,
-    remove_lines,
-    set_prices,
-)
-from dispatcher.pricing.surcharges import compute_job_surcharges
+from dispatcher.pricing.bill import select_lines
+from dispatcher.pricing.prices import WAITING, remove_lines
 from geo.travel.models import scalar_great_circle_m
 from gig.v1 import pb
 
@@ -184,32 +173,36 @@ def find_meetings(state: MarketState, courier_id: str) -> Iterator[pb.Meeting]:
 def _take_load(state: MarketState, job: pb.Job, place: pb.Place, assignment: pb.Assignment, context: Context) -> pb.Job:
     """Draft a handover at ``place`` that ends the current courier's part. Return the rest as a standalone job."""
     now_us = context.now_us
-    job = copy_message(job)
-    for price in (job.fare, job.pay):  # the ride continues, so the final driver enters the taximeter amount
-        remove_lines(price, METER)
-
+    job = with_agreed_trip(state, job)
     new_job = _add_handover_stop(state, job, place, now_us)
-    served_part = _measure_served_part(state, job, new_job)
-    pay_lines = _price_served_part(state, job, served_part, now_us)
-    remaining_pay = job.pay.total.minor_units - sum(line.minor_units for line in pay_lines)
+    new_job.agreed.pay_adjustment_minor_units = 0
+    remove_lines(new_job.pay, WAITING)
+    bill = set_bill(state, new_job)  # the ride continues, so the final driver enters the taximeter amount
 
-    rest = _build_remaining_job(state, new_job, remaining_pay, now_us)
-    set_prices(new_job, job.fare, rest.pay, job.surge)
+    begin = find_last_handover(job)
+    end = find_last_handover(new_job)
+    if _find_open_handover(job):
+        pay_lines = build_compensation_lines(state, job, pb.JOB_STATE_ASSIGNED)
+    else:
+        pay_lines = [*bill.earlier_pays[-1].lines, *select_lines(job.pay, WAITING)]
+        pay_lines += compute_part_top_up(state, new_job, end, pay_lines, now_us - compute_kept_us(job, now_us))
+
+    rest = _build_remaining_job(state, new_job, now_us)
     new_job.courier_id = assignment.courier_id
     new_job.offer_id = ""
 
     body = context.add().job_handed_over
     body.job_id = job.job_id
     body.courier_id = job.courier_id
-    body.distance_metres = served_part.metres
+    body.distance_metres = sum(leg.metres for leg in get_priced_legs(new_job)[begin + 1 : end + 1])
     body.job.CopyFrom(new_job)
-    body.postings.CopyFrom(journal.build_handover_postings(job, pay_lines))
+    body.postings.CopyFrom(journal.build_pay_postings(job, job.courier_id, pay_lines))
 
     if state.phones is not None:
         # The operator's confirmation counts as evidence that the trip was driven as far as the handover.
         trail = JobTrail(state.with_jobs(new_job), new_job, Odometer(state, job.courier_id, now_us), now_us)
         trail.record.Clear()
-        trail.vouch(find_last_handover(new_job), now_us)
+        trail.vouch(end, now_us)
         body.evidence.CopyFrom(trail.record)
     return rest
 
@@ -264,6 +257,8 @@ def _add_handover_stop(state: MarketState, job: pb.Job, place: pb.Place, now_us:
         driven = measure_progress(state, job, to_point(place.position), now_us, passed=len(behind))
         fill_trip(state, new_job, now_us, driven)
     new_job.handover_detour_metres += new_job.trip_distance_metres - job.trip_distance_metres
+    old_s, new_s = (sum(leg.seconds for leg in get_priced_legs(version)) for version in (job, new_job))
+    new_job.agreed.handover_detour_seconds += new_s - old_s
 
     drop_change(new_job, BY_OPERATOR)
     forget_courier(new_job)
@@ -306,31 +301,8 @@ def _find_courier_place(state: MarketState, job: pb.Job, position: commands.Posi
     return pb.Place(position=pb.Position(latitude=here[0], longitude=here[1]))
 
 
-def _measure_served_part(state: MarketState, job: pb.Job, new_job: pb.Job) -> Served:
-    """Measure the current courier's route up to the handover in ``new_job``, including time spent at stops."""
-    begin = find_last_handover(job)
-    end = find_last_handover(new_job)
-    legs = get_priced_legs(new_job)[begin + 1 : end + 1]
-    stop_times = build_trip(new_job, state.job_rules).times[begin:end]
-
-    at_stops_us = sum(times.left_us - times.reached_us for times in stop_times)
-    seconds = sum(leg.seconds for leg in legs) + at_stops_us // SECOND
-    return Served(sum(leg.metres for leg in legs), seconds, max(end - begin - 1, 0))
-
-
-def _price_served_part(state: MarketState, job: pb.Job, served_part: Served, now_us: int) -> list[pb.PriceLine]:
-    """Return the pay lines for the current courier's part, including any top-up to the per-job floor."""
-    part = copy_message(extract_courier_part(job))
-    lines = prorate(job.pay, part, served_part)
-    part.trip_distance_metres = served_part.metres
-    part.pay.total.minor_units = sum(line.minor_units for line in lines)
-
-    top_up = compute_job_top_up(state, part, now_us)
-    return lines if top_up is None else [*lines, top_up]
-
-
-def _build_remaining_job(state: MarketState, new_job: pb.Job, min_pay: int, now_us: int) -> pb.Job:
-    """Build a queued job for the trip after the handover, paying the job's tariff but no less than ``min_pay``.
+def _build_remaining_job(state: MarketState, new_job: pb.Job, now_us: int) -> pb.Job:
+    """Build a queued job for the trip after the handover.
 
     The promise is dropped unless the client set a deadline, because a late delivery is better than none.
     """
@@ -343,15 +315,4 @@ def _build_remaining_job(state: MarketState, new_job: pb.Job, min_pay: int, now_
     if deadline_us(new_job) == NEVER:
         rest.ClearField("promise_time")
     fill_trip(state, rest, now_us)
-
-    trip = pb.Job(stops=rest.stops, trip_distance_metres=rest.trip_distance_metres, trip_duration=rest.trip_duration)
-    trip.pay.total.currency_code = new_job.pay.total.currency_code
-    rates = state.get_job_rules(new_job).rates.get(new_job.kind)
-    if rates is not None:
-        surcharges = compute_job_surcharges(rest, rates, state.zones, now_us, rest)
-        price_job(trip, *rates, state.get_job_policy(new_job), get_applied_surge(new_job), surcharges)
-
-    shortfall = max(min_pay - trip.pay.total.minor_units, 0)
-    append_line(trip.pay, pb.PriceLine(kind=CARRIED_OVER, minor_units=shortfall, why=FROM_EARLIER_PRICE))
-    rest.pay.CopyFrom(trip.pay)
     return rest

@@ -13,7 +13,6 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import (
     FIRST,
     LAST,
-    PICKUP_ID,
     end_stop,
     get_stop,
 )
@@ -30,17 +29,15 @@ from dispatcher.market.jobs.reports import (
     GIVING_UP,
     adds_information,
     attribute_report_to_dropoff,
+    build_late_report,
     build_stop_report,
-    prepend_skipped_reports,
 )
-from dispatcher.market.jobs.resumption import can_return, return_job
+from dispatcher.market.jobs.resumption import Restoration, can_return
 from dispatcher.market.operations.late_reports import (
     accept_reports,
-    attribute_to_latest_attempts,
     find_first_reporter,
-    prepare_late_work,
 )
-from dispatcher.market.shared.interventions import check_reason, get_job_fields, record_intervention
+from dispatcher.market.shared.interventions import get_job_fields, record_intervention
 from dispatcher.market.shared.job_checks import check_at_most, get_job_or_past
 from dispatcher.market.shared.late_work import find_courier_work, find_meter, view_as_reported
 from dispatcher.market.state.drafts import Drafts
@@ -54,13 +51,18 @@ from gig.v1 import pb
 def complete_job(state: MarketState, request: pb.InterveneRequest, context: Context) -> str:
     """Draft a step as if the courier had reported it. The operator vouches for it, so no code or proof is required."""
     completion = request.completion
+    if request.kind == pb.INTERVENTION_KIND_RECORD_STEP and not completion.step:
+        raise InvalidField("completion.step", "is required: to complete the whole job, use COMPLETE_JOB")
+    if completion.cash_reason and not completion.HasField("cash_minor_units"):
+        raise InvalidField("completion.cash_minor_units", "is required with cash_reason: enter the cash collected")
+
     step = request.completion.step or COMPLETED
     job = get_job_or_past(state, context.item_id, context.past, needs_events=True)
     position = context.live.seen(job.courier_id)
     completes_job = step == COMPLETED and completion.stop in (0, job.stops[LAST].stop_id)
 
     if late_work := _add_late_step(state, job, request, context):
-        accept_reports(state, job, late_work, request, context)
+        accept_reports(state, late_work, request, context)
         return job.job_id
 
     _check_held(job, completion.courier_id)
@@ -111,37 +113,18 @@ def complete_job(state: MarketState, request: pb.InterveneRequest, context: Cont
     return job.job_id
 
 
-def prepare_completion(state: MarketState, request: pb.InterveneRequest, context: Context) -> None:
-    """Draft the next preparatory step, if any, before an operator records progress on a job.
-
-    If the progress counts as a late report that delivers the job, cancel the open job. If the last courier was
-    unassigned after losing contact, restore the job to them, just as their own report would.
-    """
+def find_restoration(state: MarketState, request: pb.InterveneRequest, context: Context) -> Restoration | None:
+    """Return how to restore the job to a courier who lost it with their signal, just as their own report would."""
     completion = request.completion
-    if request.kind == pb.INTERVENTION_KIND_RECORD_STEP and not completion.step:
-        raise InvalidField("completion.step", "is required: to complete the whole job, use COMPLETE_JOB")
-    if completion.cash_reason and not completion.HasField("cash_minor_units"):
-        raise InvalidField("completion.cash_minor_units", "is required with cash_reason: enter the cash collected")
-
-    job = get_job_or_past(state, context.item_id, context.past, needs_events=True)
-    if late_work := _add_late_step(state, job, request, context):
-        prepare_late_work(state, job, late_work, request, context)
-        return
-
+    job = state.jobs.get(context.item_id)
     interrupted = next(
         (row for row in reversed(state.incidents.interrupted.values()) if row.job_id == context.item_id), None
     )
-    is_possible = job.job_id in state.jobs and not completion.courier_id and completion.step not in GIVING_UP
-    if interrupted is None or not is_possible or not can_return(state, job, interrupted, context.now_us):
-        return
-
-    check_reason(request)
-    get_stop(job, completion.stop or PICKUP_ID, "completion.stop")
-    _validate_step_time(state, completion, timestamp_us(interrupted.assign_time), context.now_us)
-
-    progress = pb.Progress(job_id=job.job_id, step=pb.PROGRESS_STEP_PICKED_UP)
-    courier_request = pb.ReportProgressRequest(courier_id=interrupted.courier_id, progress=progress)
-    return_job(state, interrupted, courier_request, position=None, context=context)
+    if job is None or interrupted is None or completion.courier_id or completion.step in GIVING_UP:
+        return None
+    if not can_return(state, job, interrupted, context.now_us) or _add_late_step(state, job, request, context):
+        return None
+    return Restoration(interrupted, pb.Progress(job_id=job.job_id, step=pb.PROGRESS_STEP_PICKED_UP), position=None)
 
 
 def _build_progress(request: pb.InterveneRequest) -> pb.Progress:
@@ -190,12 +173,11 @@ def _add_late_step(
         meter = completion.meter_minor_units
         late_work.waiting.add(courier_id=courier_id, stop=report.stop, time=report.time, meter_minor_units=meter)
 
-    attribute_to_latest_attempts(job, late_work)
     if adds_information(late_work.waiting, report, progress):
         _check_not_reported(job, late_work, report.stop)
         at_us = _validate_step_time(state, completion, timestamp_us(late_work.assign_time), now_us)
-        report = build_stop_report(state, view_as_reported(job, late_work), courier_id, progress, at_us, "completion")
-        late_work.waiting.extend(prepend_skipped_reports(job, late_work, report))
+        reported_job = view_as_reported(job, late_work)
+        late_work.waiting.append(build_late_report(state, reported_job, courier_id, progress, at_us, "completion"))
     return late_work
 
 

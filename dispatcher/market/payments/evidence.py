@@ -354,3 +354,14 @@ def _cannot_get_work(state: MarketState, numbers: Ints) -> Bools:
     lacks_capacity = ~has_room(columns.capacity[numbers]) & (columns.jobs[numbers] == 0)
     is_out: Bools = ~is_inside | lacks_capacity
     return is_out
+
+
+def vouch_for_route(state: MarketState, job: pb.Job, now_us: int) -> pb.JobEvidence:
+    """Return evidence that a job was driven to its last handover or finished stop, because an operator confirms it."""
+    route = get_route(job)
+    passed = max(
+        index for index, stop in enumerate(route) if stop.HasField("end_time") or stop.HasField("handover_time")
+    )
+    trail = JobTrail(state.with_jobs(job), job, Odometer(state, job.courier_id, now_us), now_us)
+    trail.vouch(passed, now_us)
+    return trail.record

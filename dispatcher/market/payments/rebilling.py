@@ -14,7 +14,7 @@ from dispatcher.core.messages import copy_message
 from dispatcher.ledger import journal
 from dispatcher.ledger.accounts import COURIER_CASH
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.cash import compute_fare_paid, compute_unpaid
+from dispatcher.market.job_model.cash import build_cash_postings, compute_fare_paid, compute_unpaid
 from dispatcher.market.job_model.stops import LAST
 from dispatcher.market.payments.holds import drop_superseded_lines
 from dispatcher.market.shared.review_procedure import holds_money
@@ -83,11 +83,42 @@ def rebill(state: MarketState, job: pb.Job, history: History, *, only_cash: bool
     return postings
 
 
-def sum_courier_cash(history: History, courier_id: str) -> int:
-    """Return the total cash that a courier has collected for a job."""
-    transfers = (transfer for postings in _iter_postings(history) for transfer in postings.transfers)
-    own_cash = (COURIER_CASH, courier_id)
-    return -sum(transfer.minor_units for transfer in transfers if (transfer.account, transfer.holder_id) == own_cash)
+def rebill_pay(job: pb.Job, history: History, courier_id: str, lines: Sequence[pb.PriceLine]) -> pb.Postings:
+    """Return the postings that bring a courier's pay for a job to these lines, leaving any hold as it is."""
+    billed = journal.build_pay_postings(job, courier_id, lines).legs
+    return journal.build_difference_postings(job, billed, select_pay_legs(job, history, courier_id))
+
+
+def select_pay_legs(job: pb.Job, history: History, courier_id: str) -> list[pb.Posting]:
+    """Return a courier's posted pay for a job, including what is held."""
+    legs = _select_posted_legs(job, history, courier_id)
+    return [leg for leg in legs if leg.account == journal.COURIER and not leg.held]
+
+
+def rebill_cash(job: pb.Job, history: History, transfers: Sequence[pb.Posting]) -> dict[str, pb.Postings]:
+    """Return each courier's postings that bring the cash booked for a job to these transfers."""
+    posted = [transfer for postings in _iter_postings(history) for transfer in postings.transfers]
+    differences: dict[str, pb.Postings] = {}
+    for taken in journal.subtract(transfers, posted):
+        if taken.account == COURIER_CASH:
+            postings = differences.setdefault(taken.holder_id, pb.Postings())
+            postings.MergeFrom(build_cash_postings(job, taken.holder_id, taken.line, -taken.minor_units))
+    return differences
+
+
+def raise_fare(state: MarketState, job: pb.Job, history: History, fare: int) -> pb.Postings:
+    """Return the postings that raise what the client pays for a job that ended early, and update its totals."""
+    posted = [leg for leg in _select_posted_legs(job, history, "") if not leg.held]
+    if fare <= -sum(leg.minor_units for leg in posted if leg.account == journal.CLIENT):
+        return pb.Postings()
+
+    charges = [pb.PriceLine(kind=journal.BASE, minor_units=fare)]
+    bill = journal.build_failure_postings(job, charges, _find_tax_rate(state, history))
+    postings = journal.build_difference_postings(
+        job, [leg for leg in bill.legs if leg.account != journal.COURIER], posted
+    )
+    journal.add_to_totals(job.money, postings)
+    return postings
 
 
 def _iter_postings(history: History) -> Iterator[pb.Postings]:
@@ -106,7 +137,7 @@ def _find_tax_rate(state: MarketState, history: History) -> int:
 def _rebill_prices(job: pb.Job, history: History, tax_basis_points: int) -> pb.Postings:
     """Return postings for the difference between the job's prices and what was posted, and update its totals."""
     is_taken_back = job.outcome == pb.JOB_OUTCOME_TAKEN_BACK
-    posted = _select_posted_legs(job, history, is_taken_back=is_taken_back)
+    posted = _select_posted_legs(job, history, job.courier_id)
 
     bill = pb.Postings()
     if not is_taken_back:
@@ -129,18 +160,24 @@ def _rebill_prices(job: pb.Job, history: History, tax_basis_points: int) -> pb.P
     return difference
 
 
-def _select_posted_legs(job: pb.Job, history: History, *, is_taken_back: bool) -> list[pb.Posting]:
-    """Return the legs that a new bill replaces. For a reversed delivery, include tips, expenses and added charges."""
+def _select_posted_legs(job: pb.Job, history: History, courier_id: str) -> list[pb.Posting]:
+    """Return the legs that a new bill replaces, apart from those of other couriers.
+
+    For a reversed delivery, include tips, expenses and added charges.
+    """
+    is_taken_back = job.outcome == pb.JOB_OUTCOME_TAKEN_BACK
     separate_lines = {journal.ADJUSTMENT, journal.REFUND}
     if not is_taken_back:
         separate_lines |= journal.PASSED_ON
 
     legs = []
-    is_earlier_part = False  # whether the event precedes the courier's last acceptance of the job
+    is_earlier_part = False  # whether the event precedes the last courier's last acceptance of the job
     for event in history:
         kind = event.WhichOneof("body")
         answer = event.offer_answered
-        is_earlier_part |= answer.courier_id == job.courier_id and answer.outcome == pb.OFFER_OUTCOME_ACCEPTED
+        is_earlier_part |= (
+            answer.courier_id == courier_id == job.courier_id and answer.outcome == pb.OFFER_OUTCOME_ACCEPTED
+        )
         if kind not in WITH_POSTINGS:
             continue
 
@@ -149,7 +186,7 @@ def _select_posted_legs(job: pb.Job, history: History, *, is_taken_back: bool) -
         is_separate = kind in _EARLIER_BOOKINGS or (is_addition and not is_taken_back)
 
         for leg in event_body(event).postings.legs:
-            is_other_courier = leg.account == journal.COURIER and leg.holder_id != job.courier_id
+            is_other_courier = leg.account == journal.COURIER and leg.holder_id != courier_id
             if (leg.held or not is_separate) and leg.line not in separate_lines and not is_other_courier:
                 legs.append(leg)
     return legs
@@ -220,7 +257,7 @@ def _rebill_cash_fare(ride: pb.Job, history: History, tax_basis_points: int) -> 
     """Adjust a failed ride's fare to match the cash paid in the car, without going below its other charges."""
     charged = 0
     other_charges = 0
-    for leg in _select_posted_legs(ride, history, is_taken_back=False):
+    for leg in _select_posted_legs(ride, history, ride.courier_id):
         if leg.account == journal.CLIENT and not leg.held:
             charged -= leg.minor_units
             if leg.why.code != pb.REASON_CODE_PAID_IN_CAR:

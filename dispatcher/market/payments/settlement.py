@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from math import ceil
 
 from dispatcher.core.messages import copy_message
-from dispatcher.core.reasons import get_why, set_why
+from dispatcher.core.reasons import build_reason, get_why, set_why, to_money_value
 from dispatcher.core.times import SECOND, duration, duration_us, occurred_us, timestamp_us
 from dispatcher.ledger import journal
 from dispatcher.market.job_model.cash import compute_unpaid
@@ -56,7 +56,7 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
     In a market without phones, such as a replay, couriers' movements are known exactly, so nothing is held.
     """
     drop_job_pay(state, drafts.events)
-    if state.incidents.interrupted or state.incidents.reported_late:
+    if (state.incidents.interrupted or state.incidents.reported_late) and not _is_rebilled(drafts.events):
         _deduct_advances(state, drafts)
     if state.phones is None:
         return
@@ -68,6 +68,11 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
         hold = decision.find_hold(body)
         if hold is not None and (hold.pay or hold.charges):
             draft_hold(state, hold, body.postings, now_us, drafts)
+
+
+def _is_rebilled(events: Sequence[pb.Event]) -> bool:
+    """Return whether the events accept late reports. Their postings already allow for earlier ones and for holds."""
+    return any(event.HasField("lost_job_completed") for event in events)
 
 
 class _Decision:
@@ -105,7 +110,7 @@ class _Decision:
             case pb.JobReleased() if body.postings.legs:
                 return _settle_postponement(state, body, self._get_odometer(body.courier_id), self._now_us)
             case pb.JobCompleted() | pb.JobFailed() | pb.JobCancelled() if body.courier_id:
-                return self._settle_ending(body)
+                return None if _is_rebilled(self.events) else self._settle_ending(body)
             case pb.ExpenseAdded() if state.jobs[body.job_id].holds_expenses:
                 return _hold_late_expense(state, body)
             case pb.ReservationEnded() if not self._by_operator:
@@ -140,7 +145,13 @@ class _Decision:
 
 
 def hold_new_bill(
-    state: MarketState, job: pb.Job, postings: pb.Postings, drafts: Drafts, *, checks_meter: bool
+    state: MarketState,
+    job: pb.Job,
+    postings: pb.Postings,
+    drafts: Drafts,
+    *,
+    checks_meter: bool,
+    keeps_holds: bool = False,
 ) -> None:
     """Hold the parts of an operator's new bill that remain unverified: a previously held top-up and a high meter fare.
 
@@ -150,6 +161,7 @@ def hold_new_bill(
         postings: The difference between the old and new bills. Entries for the held amounts are appended.
         drafts: Receives the flag and its review.
         checks_meter: False if the operator set the fare.
+        keeps_holds: Whether nobody has vouched for the trip, so that the new bill only caps what was held.
     """
     pay_lines = [] if job.paid_by_hour else list(map(copy_message, job.pay.lines))
     bill = _Bill(pay_lines, list(map(copy_message, job.fare.lines)), Hold(job.courier_id, job))
@@ -159,12 +171,23 @@ def hold_new_bill(
         _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_ODOMETER, 0)
     if checks_meter:
         _check_final_fare(bill, job, Finding(1.0), cash_fare=0)
+    if keeps_holds:
+        pay = _compute_still_held(postings, journal.COURIER, 1) - _sum_lines(bill.hold.pay)
+        charge = _compute_still_held(postings, journal.CLIENT, -1) - _sum_lines(bill.hold.charges)
+        if bill.withhold(pay, charge):
+            _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_ODOMETER, 0)
 
     if state.phones is not None and (bill.hold.pay or bill.hold.charges):
         held = pb.Postings()
         draft_hold(state, bill.hold, held, drafts.now_us, drafts)
         journal.record(job.money, held)
         postings.MergeFrom(held)
+
+
+def _compute_still_held(difference: pb.Postings, account: pb.Account.ValueType, sign: int) -> int:
+    """Return how much of the hold that a new bill releases is left after that bill's reductions."""
+    legs = [leg for leg in difference.legs if leg.account == account and leg.line not in journal.PASSED_ON]
+    return min(sum(sign * leg.minor_units for leg in legs if leg.held), sum(sign * leg.minor_units for leg in legs))
 
 
 def _deduct_advances(state: MarketState, drafts: Drafts) -> None:
@@ -181,11 +204,10 @@ def _deduct_advances(state: MarketState, drafts: Drafts) -> None:
             interrupted_job.advance_minor_units, journal.sum_earnings_with_held(body.postings, body.courier_id)
         )
         if advance:
-            job = state.jobs[body.job_id]
-            deduction = journal.build_late_work_postings(
-                job, body.courier_id, earned=0, paid=advance, fare=0, tax_basis_points=0
-            )
-            body.postings.MergeFrom(deduction)
+            currency = state.policy.currency_code
+            why = build_reason(pb.REASON_CODE_LATE_WORK, to_money_value(0, currency), to_money_value(advance, currency))
+            line = pb.PriceLine(kind=journal.BASE, minor_units=-advance, why=why)
+            body.postings.MergeFrom(journal.build_platform_payment(journal.COURIER, body.courier_id, currency, line))
 
 
 @dataclass(slots=True)

@@ -13,7 +13,7 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import compute_unpaid
 from dispatcher.market.job_model.stops import LAST
 from dispatcher.market.shared.job_checks import get_job_or_past, get_picked_up_job
-from dispatcher.market.shared.late_work import draft_late_reports, find_courier_work, list_waiting_expenses
+from dispatcher.market.shared.late_work import draft_late_report, find_courier_work, list_waiting_expenses
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
@@ -111,7 +111,7 @@ def add_expense(state: MarketState, request: pb.AddExpenseRequest, context: Cont
         _check_expense_limits(state, job, expense, list_waiting_expenses(work))
         expense.after_end = True
         report = pb.StopReport(courier_id=request.courier_id, time=expense.add_time, expense=expense)
-        draft_late_reports(job, work, [report], "", context)
+        draft_late_report(job, work, report, "", context)
         return job.job_id
 
     _check_expense_limits(state, job, expense)

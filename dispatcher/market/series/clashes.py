@@ -33,7 +33,8 @@ def find_clashes(state: MarketState, series_id: str, courier_id: str, now_us: in
         if series.pin.courier_id == courier_id and series.series_id != series_id:
             # Compare the first pickups from when both series are running.
             from_us = max(timestamp_us(each.next_times[0]) if each.next_times else 0 for each in (own, series)) - DAY_US
-            pairs += product(*(_iter_upcoming_jobs(state, each, now_us, from_us) for each in (own, series)))
+            own_jobs = _iter_upcoming_jobs(state, own, now_us, from_us)
+            pairs += product(own_jobs, _iter_upcoming_jobs(state, series, now_us, from_us))
 
     clashes = {
         (due_pickup_us(job), due_pickup_us(other))

@@ -32,7 +32,6 @@ def find_courier_work(state: MarketState, job: pb.Job, courier_id: str) -> pb.In
     work = copy_message(interrupted or pb.InterruptedJob(job_id=job.job_id, courier_id=courier_id))
     if not work.HasField("pay") or job.state == lifecycle.COMPLETED:
         work.pay.CopyFrom(job.pay)
-        work.paid_minor_units = job.money.pay_minor_units + job.money.held_minor_units + job.money.refused_minor_units
 
     served_ids = {report.stop for report in work.recorded if report.step == COMPLETED}
     work.recorded.extend(report for report in build_stop_reports(job) if report.stop not in served_ids)
@@ -91,14 +90,11 @@ def keep_late_fare(job: pb.Job, work: pb.InterruptedJob, request: pb.RepriceRide
         report.meter_minor_units = request.meter_minor_units
 
     if is_about_bill(report):
-        draft_late_reports(job, work, [report], "", context)
+        draft_late_report(job, work, report, "", context)
 
 
-def draft_late_reports(
-    job: pb.Job, work: pb.InterruptedJob, reports: list[pb.StopReport], reason: str, drafts: Drafts
-) -> None:
-    """Draft a late report, the last item in ``reports``. Raise WrongState if it was rejected or resent too often."""
-    report = reports[LAST]
+def draft_late_report(job: pb.Job, work: pb.InterruptedJob, report: pb.StopReport, reason: str, drafts: Drafts) -> None:
+    """Draft a late report. Raise WrongState if it was rejected or resent too often."""
     key = (report.stop, report.step)
     refused_keys = [(other.stop, other.step) for other in work.refused]
     waiting_keys = [(other.stop, other.step) for other in work.waiting]
@@ -108,6 +104,6 @@ def draft_late_reports(
         raise WrongState("ALREADY_REPORTED", text, job_id=job.job_id)
 
     late_work = pb.WorkReportedLate(
-        job_id=job.job_id, courier_id=work.courier_id, client_id=job.client_id, reports=reports, reason=reason
+        job_id=job.job_id, courier_id=work.courier_id, client_id=job.client_id, reports=[report], reason=reason
     )
     drafts.add(work_reported_late=late_work)

@@ -7,7 +7,7 @@ from dispatcher.core.times import SECOND, duration, duration_us, occurred_time, 
 from dispatcher.ledger.journal import sum_earnings_with_held
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.loads import compute_kept_us
-from dispatcher.market.job_model.stops import DROPOFF, FIRST, NEVER, close_stops, open_stops
+from dispatcher.market.job_model.stops import DROPOFF, FIRST, NEVER, close_stops, is_left_out, open_stops
 from dispatcher.market.shared import reservations
 from dispatcher.market.shared.queue_rules import start_return_time
 from dispatcher.market.state.changes import drop_change
@@ -279,7 +279,7 @@ def build_stop_reports(job: pb.Job) -> list[pb.StopReport]:
             cash=pb.CashTaken(minor_units=stop.cash_taken.minor_units),
         )
         for stop in job.stops
-        if stop.state in steps or stop.HasField("cash_taken")
+        if (stop.state in steps and not is_left_out(job, stop)) or stop.HasField("cash_taken")
     ]
 
 

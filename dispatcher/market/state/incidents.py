@@ -42,7 +42,13 @@ class Incidents(FeatureState):
         self.interrupted.pop(key, None)
         self.reported_late.pop(key, None)
 
-        needs_decision = any(report.step != pb.PROGRESS_STEP_ARRIVED for report in record.waiting)
+        # An arrival can wait for the next report, unless that one overtook it.
+        ended_ids = {
+            report.stop for report in record.recorded if report.is_timed and report.step != pb.PROGRESS_STEP_ARRIVED
+        }
+        needs_decision = any(
+            report.step != pb.PROGRESS_STEP_ARRIVED or report.stop in ended_ids for report in record.waiting
+        )
         if needs_decision:
             self.reported_late[key] = record
         else:

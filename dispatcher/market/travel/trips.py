@@ -173,6 +173,11 @@ def check_price(amount: int, currency_code: str) -> None:
         raise InvalidField(_LAST_POSITION_FIELD, text, "TOO_DEAR")
 
 
+def measure_job_leg(state: MarketState, job: pb.Job, start: Point, end: Point, at_us: int) -> Leg:
+    """Measure a leg for a job's priced vehicle. Raise InvalidField if there is no route."""
+    return _round_leg(measure_leg(state, start, end, get_priced_profile(state.roads, job), at_us, job), LAST)
+
+
 def _round_leg(leg: MeasuredLeg, rank: int) -> Leg:
     """Round a full or partial leg to whole numbers. ``rank`` identifies its destination stop in errors.
 

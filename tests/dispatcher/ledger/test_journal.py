@@ -61,13 +61,3 @@ def test_refunds_reverse_the_tax_in_proportion_to_the_cent(fare, basis_points, t
         fare_left = max(fare - job.money.refunded_minor_units, 0)
         assert abs(booked * fare - tax * fare_left) * 2 <= fare, "the tax of the fare that is left, rounded"
     assert booked == 0
-
-
-def test_late_work_pays_the_rest_and_taxes_an_earlier_fee_as_part_of_the_fare() -> None:
-    job = pb.Job(client_id="ann", money={"fare_minor_units": 300})
-
-    postings = journal.build_late_work_postings(job, "bo", earned=700, paid=200, fare=900, tax_basis_points=2000)
-
-    # 300 + 900 include 200 of tax at 20 %.
-    amounts = {leg.account: leg.minor_units for leg in postings.legs}
-    assert amounts == {journal.CLIENT: -900, journal.COURIER: 500, journal.TAX: 200, journal.PLATFORM: 200}

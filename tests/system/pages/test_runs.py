@@ -120,7 +120,7 @@ async def test_an_operator_pins_a_series_and_its_client_does_not_learn_to_whom(d
     await form.get_by_role("combobox").select_option("cy")
     await form.get_by_role("button", name="Requested by the courier").click()
     await form.get_by_role("button", name="Confirm").click()
-    await expect(series).to_contain_text("offered to cy")
+    await expect(series).to_contain_text("reserved for cy")  # hourly couriers are not asked
 
     request = pb.ListSeriesRequest(client_id="bakery")
     seen = await JobServiceStub(desk.channel).ListSeries(request, metadata=desk.process.wallet.client("bakery"))
@@ -129,4 +129,4 @@ async def test_an_operator_pins_a_series_and_its_client_does_not_learn_to_whom(d
     await series.get_by_role("button", name="End the reservation").click()
     await screen.get_by_role("button", name="Requested by the courier").click()
     await screen.get_by_role("button", name="Confirm").click()
-    await expect(series).not_to_contain_text("offered to")
+    await expect(series).not_to_contain_text("reserved for")

@@ -224,6 +224,7 @@ async def test_a_rider_sees_that_the_position_is_stale_and_the_desk_replaces_the
         await alert.click()
         await desk.locator("#subject-need").get_by_role("button", name="Give to another courier").click()
         await desk.get_by_role("button", name="The courier is late").click()
+        await desk.get_by_role("button", name="Confirm").click()
         assert [offered.job_id for offered in (await cy.offer()).jobs] == [job.job_id]
         await expect(alert).to_have_count(0)
         bo.cut()

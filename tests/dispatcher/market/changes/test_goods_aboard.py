@@ -338,7 +338,7 @@ def test_a_failure_reported_after_a_call_off_keeps_its_goods_on_board(accepts_ea
 
     assert cash_taken(bench) == CASH[2] + CASH[DROPOFF_ID]
     bring_back(bench)
-    assert bench.balances()[1] == 1200
+    assert bench.balances()[1] == 400 + 1600, "as if the refusal had been reported in time"
 
 
 @pytest.mark.parametrize("is_called_off", [False, True])
@@ -368,17 +368,14 @@ def test_a_late_delivery_does_not_end_a_job_whose_other_goods_were_handed_over()
     bench.progress("COMPLETED", courier_id="cy", stop=open_stops(bench.job())[0].stop_id)
     bench.progress("COMPLETED", stop=DROPOFF_ID)
 
-    with pytest.raises(WrongState, match="still on board"):
-        bench.do(intervention("accept_report", "job", **BY))
-    cancel(bench)
     bench.do(intervention("accept_report", "job", **BY))
 
     assert [ahead.purpose for ahead in open_stops(bench.job())] == [RETURN]
     assert -sum(compute_load_changes(bench.job())[-1]) == 1
 
 
-@pytest.mark.parametrize(("returned_km", "balances"), [(0, (900, 1200)), (2, (1200, 1600)), (4, (1500, 2000))])
-def test_a_return_without_goods_is_billed_as_far_as_it_was_driven(returned_km: int, balances: tuple[int, int]) -> None:
+@pytest.mark.parametrize("returned_km", [0, 2, 4])
+def test_a_return_without_goods_is_neither_billed_nor_paid(returned_km: int) -> None:
     bench = aboard(stops=[stop(north(1000), collect_minor_units=100)])
     bench.progress("FAILED", stop=1)
     bench.progress("COMPLETED", stop=1, cash_minor_units=100)
@@ -387,7 +384,7 @@ def test_a_return_without_goods_is_billed_as_far_as_it_was_driven(returned_km: i
     bench.drive(north(4000 - 1000 * returned_km), 600)
 
     bench.do(intervention("accept_report", "job", live=bench.phone(), **BY))
-    assert (bench.job().outcome, bench.balances()) == (pb.JOB_OUTCOME_DELIVERED, balances)
+    assert (bench.job().outcome, bench.balances()) == (pb.JOB_OUTCOME_DELIVERED, (900, 1200))
     bench.check_replays()
 
 
@@ -401,7 +398,7 @@ def test_accepting_a_late_delivery_does_not_release_the_pay_for_a_return_that_wa
     bench.progress("COMPLETED")
 
     bench.do(intervention("accept_report", "job", live=bench.phone(), **BY))
-    assert (bench.balances(), bench.held()) == ((900, 1200), 600)
+    assert (bench.balances(), bench.held()) == ((900, 1200), 0)
 
 
 @pytest.mark.parametrize("metres", [1000, 4000])
@@ -475,4 +472,4 @@ def test_a_cancelled_delivery_that_resumes_further_on_keeps_its_prices(metres: i
 
     bench.drive(DOOR, 600)
     bench.progress("COMPLETED")
-    assert bench.balances() == (900, 1200)
+    assert bench.balances() == (pytest.approx(900, abs=1), 1200)  # the shown position is a few metres past the door

@@ -18,13 +18,14 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.times import timestamp
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import queries
+from dispatcher.market.changes import agreed_trip
 from dispatcher.market.job_model.stops import DROPOFF_ID
-from dispatcher.market.operations import corrections, late_reports
+from dispatcher.market.operations import corrections, recorded_bill
 from dispatcher.market.payments.rebilling import rebill
 from dispatcher.market.state.market import MarketState
 from dispatcher.pricing import prices
 from gig.v1 import pb
-from tests.support.kit import intervention, north
+from tests.support.kit import intervention, north, stop
 from tests.support.market.operations import BY
 from tests.support.phones import PhoneBench
 
@@ -373,6 +374,17 @@ def test_the_phones_earlier_end_replaces_the_top_up_of_the_desk() -> None:
 # --- Failed rides and call-offs
 
 
+def test_a_late_stop_turns_a_cancellation_fee_into_part_of_the_taxed_fare() -> None:
+    row = 'cancellations = [{ fault = "FAULT_CLIENT", fee_minor_units = 300, courier_share_basis_points = 5000 }]'
+    taxi = Taxi(row, stops=[stop(north(2000))])
+    taxi.desk("cancel_job", fault="FAULT_CLIENT")
+    assert taxi.books() == books(owed=300, pay=150)
+
+    taxi.progress("COMPLETED", stop=1)
+    taxi.desk("accept_report")
+    assert taxi.books() == books(owed=1000, pay=700, tax=91)
+
+
 def test_the_cash_of_a_failed_ride_pays_an_added_charge_and_takes_its_refund_with_it() -> None:
     taxi = Taxi(pays_cash=True)
     taxi.progress("PICKED_UP")
@@ -463,8 +475,9 @@ def set_fare_alone(job: pb.Job, fare: int, code: int) -> None:
 @pytest.mark.parametrize(
     ("order", "story", "fault", "violation"),
     [
-        ({"pays_cash": True}, report_meter_late, (late_reports, "find_meter", lambda _work: None), "recorded fare"),
-        (PARCEL, deliver_after_call_off, (late_reports, "RETURN", None), "cash at the return"),
+        ({"pays_cash": True}, report_meter_late, (recorded_bill, "find_meter", lambda _work: None), "recorded fare"),
+        (PARCEL, deliver_after_call_off, (recorded_bill, "RETURN", None), "cash at the return"),
+        (PARCEL, deliver_after_call_off, (agreed_trip, "set_prices", lambda *_: None), "but its bill is"),
         ({"pays_cash": True}, correct_typo, (corrections, "set_final_fare", set_fare_alone), "pay for the final fare"),
         ({"pays_cash": True}, correct_typo, (corrections, "rebill", lambda *_, **__: pb.Postings()), "posted"),
     ],

@@ -88,7 +88,7 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
         "JobService/ChangeJob": pb.ChangeJobRequest(request_id="cross", client_id=person, job_id=job_id, change_id="x"),
         "CourierService/Connect": pb.ConnectRequest(hello=pb.Hello(courier_id=person)),
         "CourierService/GoOnline": pb.GoOnlineRequest(
-            request_id="cross", courier_id=person, online=go_online((0.0, 0.0))
+            request_id="cross", courier_id=person, online=go_online((1.0, 1.0))
         ),
         "CourierService/ReportLocations": pb.ReportLocationsRequest(
             courier_id=person, locations=pb.LocationBatch(latitudes=[0.0], longitudes=[0.0])

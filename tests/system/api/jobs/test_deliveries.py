@@ -229,7 +229,7 @@ async def test_a_vendor_follows_its_jobs_without_the_client_the_dropoff_and_the_
     bo = connect(f"{name}-bo")
     spec = {"content": CONTENT, "needs_pickup_code": True, "proof": "PROOF_KIND_CODE", "vendor_id": f"{name}-shop"}
     placed = (await jobs.PlaceJob(place_request(name, island, **spec))).job
-    await jobs.PlaceJob(place_request(name, (island[0] + 1, island[1]), 2))
+    await jobs.PlaceJob(place_request(name, (island[0] + 0.9, island[1]), 2))
 
     (seen,) = (await jobs.ListJobs(pb.ListJobsRequest(vendor_id=f"{name}-shop"), metadata=shop)).jobs
     assert (seen.job_id, seen.stops[0].code) == (placed.job_id, placed.stops[0].code)

@@ -51,7 +51,7 @@ async def test_selected_jobs_are_previewed_and_then_cancelled(server, jobs, name
     job = (await jobs.PlaceJob(place_request(name, island))).job
     job_id = job.job_id
     preview = await run(server, "job", "cancel", "--text", name, "--preview")
-    assert preview.stdout == f"{job_id}: Job #{job.number} will be cancelled.\n"
+    assert preview.stdout == f"{job_id}: Job #{job.number} will be cancelled. The client pays no cancellation fee.\n"
     assert (await run(server, "job", "cancel", "--text", name)).stdout == f"{job_id}: done\n"
     assert (await run(server, "job", "cancel", "--text", name)).stdout == "Nothing matches.\n"
 
@@ -90,8 +90,8 @@ async def test_a_waiting_job_is_retried_but_cannot_be_delayed(server, jobs, name
 
 async def test_the_limit_of_a_client_is_set_shown_and_reset(server, jobs, name, island) -> None:
     set_limits = partial(call, server, "OperationsService/SetClientLimits", client_id=name, reason="asked for")
-    await set_limits(limits={"open_jobs": 1})
     await jobs.PlaceJob(place_request(name, island))
+    await set_limits(limits={"open_jobs": 1})
     second = place_request(name, island)
     second.request_id = "second"
     with pytest.raises(grpc.aio.AioRpcError, match=f"open_jobs limit for {name}") as refused:
@@ -170,6 +170,7 @@ async def test_cash_is_netted_against_pay_and_the_entry_is_reversed(server, jobs
 
 
 async def test_a_month_at_an_own_tariff_is_shown_exported_and_settled(server, jobs, connect, name, island) -> None:
+    await call(server, "PeopleService/SetProfile", person_id=name)
     set_tariff = partial(call, server, "OperationsService/SetClientTariff", client_id=name, reason="asked for")
     assert (await set_tariff(fares=[{"kind": "JOB_KIND_RIDE", "base": 450}]))["tariff"]["fares"]
     bo = connect(f"{name}-bo")

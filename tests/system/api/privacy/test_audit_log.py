@@ -103,7 +103,13 @@ async def test_everybody_in_a_list_of_reviews_finds_the_access_in_their_export(
     assert ("PageService/WatchOverview", "everyone") in [(row["method"], row["about"]) for row in accesses]
 
 
-async def test_settings_of_operators_are_on_the_log_with_their_ids(server, oversight, name) -> None:
+async def test_settings_of_operators_are_on_the_log_with_their_ids(
+    server, oversight, jobs, connect, name, island
+) -> None:
+    await jobs.QuoteJob(
+        pb.QuoteJobRequest(request_id=name, client_id=f"{name}-a", spec=spec(island, (island[0] + 0.01, island[1])))
+    )
+    await connect(f"{name}-b").online(island)
     olu = f"{name}-olu"
     block = pb.SetBlockRequest(
         request_id="b", operator_id=olu, client_id=f"{name}-a", courier_id=f"{name}-b", blocked=True, reason="asked"
@@ -263,7 +269,7 @@ async def series_request(path: str, reader: str, jobs: Any) -> Message:
     """Return a request about a new series, whose first job is days ahead."""
     first = START + timedelta(days=5)
     about = {"client_id": "audited-shop"}
-    order = {"spec": spec((-61, 0), (-61.01, 0), pickup_after=first), "recurrence": {"rule": "FREQ=DAILY"}}
+    order = {"spec": spec((-61, 1), (-61.01, 1), pickup_after=first), "recurrence": {"rule": "FREQ=DAILY"}}
     creation = pb.CreateSeriesRequest(request_id=f"series-{reader}", **about, **order)
     series = (await jobs.CreateSeries(creation, metadata=caller("client", "audited-shop"))).series
     day = f"{first + timedelta(days=2):%F}"

@@ -196,7 +196,7 @@ async def test_the_next_person_sees_nothing_of_the_previous_one(demo: DemoServer
         ("courier-1", "PayService/GetStatement", '{"worker": "x"}', 400, "did you mean worker_id?"),
         ("courier-1", "PayService/GetStatement", '{"workerId": "a b"}', 400, "worker_id"),
         ("courier-1", "PayService/GetStatement", '{"workerId": "\\ud800"}', 400, "worker_id: must not contain"),
-        ("courier-1", "PayService/GetStatement", '{"\\udfff": 1, "workerId": "?"}', 400, "worker_id"),
+        ("courier-1", "PayService/GetStatement", '{"\\udfff": 1, "workerId": "?"}', 400, "which has workerId"),
         ("courier-1", "PayService/GetStatement", "[" * 50_000, 400, "not JSON"),
         ("courier-1", "PayService/GetStatement", '{"workerId": NaN}', 400, "not JSON"),
         (
