@@ -22,6 +22,10 @@ In 0.6.0, most of 41 cars are busy, so the `rides` preset has narrowed the picku
 has done two rides, and Ann got $2.50 back for the first. Rae took a ride from the station, where Flo and Gus are still
 queuing. Cy's open ride and a tip follow the snapshot.
 
+In 0.7.0, four deliveries have doors at 1, 2 and 4 km with $1, $2 and $35 to collect, cost $4 and $2 a km, and pay $3
+and $1.50 a km. The desk completed Bo's. Two of Ed's were called off at the pickup, and he has returned one. Cy's was
+handed over to Di at 1.5 km. Cy's late report of the first door follows the snapshot, and waits for the desk.
+
 From 0.5.0 on, backup-folders.txt contained an absolute path, so it was removed from the archives and the manifests.
 """
 
@@ -36,6 +40,7 @@ V0_3_0 = Path(__file__).with_name("0.3.0")
 V0_4_0 = Path(__file__).with_name("0.4.0")
 V0_5_0 = Path(__file__).with_name("0.5.0")
 V0_6_0 = Path(__file__).with_name("0.6.0")
+V0_7_0 = Path(__file__).with_name("0.7.0")
 
 
 async def load_dump(connection: asyncpg.Connection, path: Path) -> None:

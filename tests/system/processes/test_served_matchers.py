@@ -72,9 +72,9 @@ async def offered(channel: grpc.aio.Channel, latitude: int, to: str):
     """Place a job beside two couriers. Return its id, and the offer that the courier ``to`` gets and accepts."""
     stub = courier_rpc.CourierServiceStub(channel)
     couriers = {name: CourierClient(stub, f"{name}-{latitude}") for name in ("near", "far")}
-    await couriers["near"].online((latitude, 0.0))
-    await couriers["far"].online((latitude + 0.01, 0.0))
-    job = (await job_rpc.JobServiceStub(channel).PlaceJob(place_request(f"ann-{latitude}", (latitude, 0.0)))).job
+    await couriers["near"].online((latitude, 1.0))
+    await couriers["far"].online((latitude + 0.01, 1.0))
+    job = (await job_rpc.JobServiceStub(channel).PlaceJob(place_request(f"ann-{latitude}", (latitude, 1.0)))).job
     offer = await couriers[to].offer()
     await couriers[to].accept(offer.offer_id)
     for courier in couriers.values():

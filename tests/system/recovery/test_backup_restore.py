@@ -123,6 +123,7 @@ async def test_one_command_brings_back_a_day_after_the_loss_of_the_markets_folde
 
             await shop.call(pb.SignOutRequest(person_id="shop", device_id=revoked_key.device.device_id))
             assert "token" in await renew(folder, unused_link)
+            await olu.call(pb.SetProfileRequest(person_id="gus", display_name="Gus"))
             dismissed = wallet.token("operator", "gus")
             await olu.call(pb.SignOutRequest(person_id="gus", all_devices=True))
             async with fay:

@@ -21,6 +21,7 @@ from dispatcher.core.errors import OlderDatabase
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND
 from dispatcher.explain.no_offer import NOT_RECOMPUTABLE
+from dispatcher.ledger.accounts import get_account_balances
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogReader, open_pool
@@ -44,10 +45,10 @@ from tests.support.logs import violations
 from tests.support.market.offers import rerun_rounds, why
 from tests.support.market.scheduling import confirm, until_pickup
 from tests.support.market_folder import MarketFolder
-from tests.support.versions import V0_3_0, V0_4_0, V0_5_0, V0_6_0, load_dump
+from tests.support.versions import V0_3_0, V0_4_0, V0_5_0, V0_6_0, V0_7_0, load_dump
 from tests.system.in_process import NO_LIMITS, ServerTask, new_database
 
-VERSIONS = {"0.3.0": V0_3_0, "0.4.0": V0_4_0, "0.5.0": V0_5_0, "0.6.0": V0_6_0}
+VERSIONS = {"0.3.0": V0_3_0, "0.4.0": V0_4_0, "0.5.0": V0_5_0, "0.6.0": V0_6_0, "0.7.0": V0_7_0}
 every_version = pytest.mark.parametrize("version", VERSIONS)
 every_source = pytest.mark.parametrize("source", ["snapshot", "events alone"])
 
@@ -347,6 +348,37 @@ async def test_rounds_under_the_adaptive_radius_are_reported_as_not_recomputable
     assert reasons[job_ids["within the radius"]] == NOT_REPRODUCIBLE
 
 
+@pytest.mark.parametrize("version", ["0.7.0"])
+@every_source
+async def test_late_reports_on_old_jobs_post_only_the_change_in_their_bills(directory: Directory) -> None:
+    job_ids = directory.expected["job_ids"]
+    async with directory.server() as server, directory.operator(server) as operator:
+
+        async def report(courier_id: str, name: str, stop_id: int) -> None:
+            progress = pb.Progress(job_id=job_ids[name], step=pb.PROGRESS_STEP_COMPLETED, stop=stop_id)
+            async with directory.courier(server, courier_id) as courier:
+                await courier.call(pb.ReportProgressRequest(progress=progress))
+
+        async def accept(name: str) -> pb.Job:
+            await operator.intervene(pb.INTERVENTION_KIND_ACCEPT_REPORT, "confirmed", job_ids=[job_ids[name]])
+            return await operator.job(job_ids[name])
+
+        job = await accept("handed over")
+        assert [stop.stop_id for stop in job.stops if stop.state == pb.STOP_STATE_OPEN] == [3, 2, 200]
+        await report("di", "handed over", 200)
+        for name in ("called off", "returned"):
+            await report("ed", name, 200)
+            assert (await accept(name)).outcome == pb.JOB_OUTCOME_DELIVERED
+
+    events = await directory.events()
+    ledger, wrong_amounts = check_ledger(events)
+    assert wrong_amounts == violations(events) == []
+    assert ledger.workers == {"bo": 900, "cy": 300 + 225, "di": 300 + 375, "ed": 2 * 900}
+    assert ledger.accounts["client"] == -4 * 1200
+    cash = {name: -get_account_balances(ledger.balances, name)[pb.ACCOUNT_COURIER_CASH] for name in ("cy", "di", "ed")}
+    assert cash == {"cy": 100, "di": 3700, "ed": 2 * 3800}
+
+
 @every_version
 async def test_a_new_bill_of_an_unchanged_completed_job_posts_nothing(directory: Directory) -> None:
     async with directory.server():  # it upgrades the log
@@ -365,7 +397,8 @@ async def test_a_new_bill_of_an_unchanged_completed_job_posts_nothing(directory:
 async def test_the_receipt_holds_and_no_sealed_field_changes(directory: Directory, version: str) -> None:
     recorded = Parse((VERSIONS[version] / "receipt.json").read_bytes(), pb.Receipt())
     old, lines = check_receipt(recorded)
-    assert sum(line.minor_units for line in lines) == directory.expected["ledger"]["workers"]["bo"]
+    pay_lines = [line for line in lines if line.kind != pb.PRICE_LINE_KIND_CASH_ON_DELIVERY]
+    assert sum(line.minor_units for line in pay_lines) == directory.expected["ledger"]["workers"]["bo"]
 
     async with directory.server() as server, directory.operator(server) as operator:
         receipt = (await operator.call(pb.GetReceiptRequest(worker_id="bo"))).receipt

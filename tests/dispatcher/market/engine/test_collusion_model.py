@@ -375,6 +375,13 @@ class MovingCollusion(Collusion):
                     self._report(job_id, end, stop=stop_id)
             self._report(job_id, end)
 
+    @rule(restarts=st.booleans())
+    def go_offline_or_see_a_restart(self, restarts: bool) -> None:
+        if restarts:  # the odometer then starts from the last logged position
+            state = self.harness.market.state
+            self.metres += scalar_great_circle_m(*state.columns.last_point(state.courier_index["bo"]), *self.harness.at)
+        super().go_offline_or_see_a_restart(restarts)
+
     def worth_of_work(self) -> float:
         """Return the documented limit, with the highest rates of all presets. Nobody's fault raises it."""
         road_m = 1.5 * self.metres
