@@ -16,3 +16,6 @@ breaking:
       - gig/v1/operations_service.proto
       - gig/v1/oversight_service.proto
       - gig/v1/types.proto
+    # Only the server reads these options.
+    FIELD_NO_DELETE:
+      - gig/v1/options.proto

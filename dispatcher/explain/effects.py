@@ -24,6 +24,8 @@ _WITHDRAWN = N_("The offer to {courier} for {jobs} will be withdrawn.")
 def describe_effects(events: Iterable[pb.Event], narrator: Narrator) -> list[str]:
     """Return a sentence for each effect, in order."""
     sentences = []
+    events = list(events)
+    is_late_work = any(event.HasField("lost_job_completed") for event in events)
     for event in events:
         kind = event.WhichOneof("body") or ""
         describe = _EFFECTS.get(kind)
@@ -31,6 +33,10 @@ def describe_effects(events: Iterable[pb.Event], narrator: Narrator) -> list[str
             continue
 
         body = getattr(event, kind)
+        if is_late_work and kind in ("job_failed", "job_cancelled"):  # the reports that follow give the true outcome
+            sentences += [narrator.gettext("Job {job} will end.", job=body.job_id), _describe_payments(body, narrator)]
+            continue
+
         sentences.append(capitalise(describe(body, narrator)))
         sentences.append(_describe_payments(body, narrator))
         if kind == "job_cancelled":

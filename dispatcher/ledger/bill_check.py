@@ -60,6 +60,10 @@ class BillCheck:
             case pb.OperatorActed(intervention=intervention) if intervention.HasField("client_tariff"):
                 tariff = intervention.client_tariff
                 self._client_tariffs[intervention.client_id, tariff.version] = tariff
+            case pb.StopChanged(job=job) if job.job_id in self._couriers:
+                dropped_ids = {stop.stop_id for stop in job.stops if stop.state == pb.STOP_STATE_REMOVED}
+                if next(reversed(self._couriers[job.job_id]), None) in dropped_ids:  # two parts have become one
+                    self._couriers[job.job_id].clear()
             case pb.JobHandedOver(job=job):
                 handover = [stop for stop in get_route(job) if stop.purpose == HANDOVER][LAST]
                 couriers = self._couriers.setdefault(job.job_id, {job.stops[FIRST].stop_id: body.courier_id})

@@ -33,9 +33,10 @@ class CorrectionCheck:
     _fares: Counter[str] = field(default_factory=Counter)
     _added_charges: Counter[str] = field(default_factory=Counter)
     _pays: Counter[tuple[str, str]] = field(default_factory=Counter)
-    _handover_pays: Counter[tuple[str, str]] = field(default_factory=Counter)
-    # Fares set by operators and accepted taximeter amounts, keyed by job ID.
+    _handovers: set[tuple[str, str]] = field(default_factory=set)
+    # Fares and cash set by operators, and accepted taximeter amounts, keyed by job ID.
     _set_fares: dict[str, int] = field(default_factory=dict)
+    _set_cash: set[str] = field(default_factory=set)
     _meters: dict[str, int] = field(default_factory=dict)
     # The correction from the previous event, if any. The event that follows it contains the corrected job.
     _correction: pb.OperatorActed | None = None
@@ -62,8 +63,10 @@ class CorrectionCheck:
     def _count(self, body: Any) -> None:
         if isinstance(body, pb.OfferAnswered) and body.outcome == pb.OFFER_OUTCOME_ACCEPTED:
             for job_id in body.job_ids:  # a courier who takes a job back is offered only the remaining pay
-                if earlier_pay := self._handover_pays.pop((job_id, body.courier_id), 0):
-                    self._pays[job_id, body.courier_id] -= earlier_pay
+                if (job_id, body.courier_id) in self._handovers:
+                    self._pays[job_id, body.courier_id] = 0
+        if isinstance(body, pb.JobHandedOver):
+            self._handovers.add((body.job_id, body.courier_id))
 
         is_late_work = isinstance(body, pb.LostJobCompleted) and body.job.HasField("end_time")
         if is_late_work and body.courier_id == body.job.courier_id:
@@ -78,6 +81,8 @@ class CorrectionCheck:
         kind = body.intervention.kind if isinstance(body, pb.OperatorActed) else None
         if kind == pb.INTERVENTION_KIND_CORRECT_FARE:
             self._set_fares[job_id] = body.intervention.fare_minor_units
+        elif kind == pb.INTERVENTION_KIND_CORRECT_CASH:
+            self._set_cash.add(job_id)
 
         for transfer in body.postings.transfers:
             if transfer.account == pb.ACCOUNT_COURIER_CASH:
@@ -91,14 +96,12 @@ class CorrectionCheck:
 
     def _count_bill(self, job_id: str, body: Any) -> None:
         for leg in body.postings.legs:
-            if leg.held or leg.line in _NON_BILL_LINES:
+            if leg.held or leg.line in _NON_BILL_LINES or leg.why.code == pb.REASON_CODE_SENT_IN_VAIN:
                 continue
             if leg.account == pb.ACCOUNT_CLIENT:
                 self._fares[job_id] -= leg.minor_units
             elif leg.account == pb.ACCOUNT_COURIER:
                 self._pays[job_id, leg.holder_id] += leg.minor_units
-                if isinstance(body, pb.JobHandedOver):
-                    self._handover_pays[job_id, leg.holder_id] += leg.minor_units
 
     def _check_cash(self, body: pb.JobCorrected | pb.LostJobCompleted) -> Iterator[str]:
         job = body.job
@@ -108,7 +111,7 @@ class CorrectionCheck:
         is_delivered_late = isinstance(body, pb.LostJobCompleted) and job.outcome == pb.JOB_OUTCOME_DELIVERED
         reported_ids = [report.stop for report in getattr(body, "reports", ()) if report.cash.minor_units]
         returns = [stop for stop in job.stops if stop.purpose == pb.STOP_PURPOSE_RETURN]
-        if is_delivered_late and job.stops[-1].stop_id in reported_ids:
+        if is_delivered_late and job.stops[-1].stop_id in reported_ids and job.job_id not in self._set_cash:
             yield from _compare(job, "the cash at the return", sum(stop.cash_taken.minor_units for stop in returns), 0)
 
     def _check_bill(self, job: pb.Job) -> Iterator[str]:

@@ -121,13 +121,13 @@ class MarketHarness:
             return self._attempt(replace(command, past=past))
 
     def _attempt(self, command: Command) -> list[pb.Event]:
-        length = len(self.log)
+        sequence = self.market.sequence
         try:
             for events in self.market.iter_preparations(command, self.now):
                 self.take(events)
             return self.take(self.market.decide(command, self.now))
         except DispatchError:
-            assert len(self.log) == length, "a rejected request must log nothing"
+            assert self.market.sequence == sequence, "a rejected request must log nothing"
             raise
 
     def read_past(self, job_id: str = "job") -> commands.PastJob | None:

@@ -204,6 +204,11 @@ def has_goods_aboard(job: pb.Job) -> bool:
     return job.state == PICKED_UP and job.kind == pb.JOB_KIND_DELIVERY
 
 
+def is_finished(job: pb.Job) -> bool:
+    """Return whether a job's last stop was served, so that it is billed in full."""
+    return job.outcome in (pb.JOB_OUTCOME_DELIVERED, pb.JOB_OUTCOME_RETURNED)
+
+
 def is_completed_by_courier(job: pb.Job) -> bool:
     """Return whether the courier completed a job themselves, rather than an operator on their behalf."""
     return job.state == COMPLETED and job.ended_by == COURIER

@@ -14,13 +14,23 @@ from dispatcher.core.events import event_body
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import occurred_us, set_time, timestamp_us
 from dispatcher.market.job_model.loads import find_last_handover
-from dispatcher.market.job_model.stops import BETWEEN, LAST, PICKUP_ID, get_dropoff, get_route, get_stop
+from dispatcher.market.job_model.stops import (
+    BETWEEN,
+    DROPOFF,
+    LAST,
+    PICKUP_ID,
+    SECOND_ATTEMPT,
+    get_dropoff,
+    get_route,
+    get_stop,
+)
 from dispatcher.pricing.prices import Waiting
 from gig.v1 import pb
 
 ARRIVED = pb.PROGRESS_STEP_ARRIVED
 COMPLETED = pb.PROGRESS_STEP_COMPLETED
 FAILED = pb.PROGRESS_STEP_FAILED
+REMOVED = pb.STOP_STATE_REMOVED
 StopEnd = pb.JobPickedUp | pb.StopReported | pb.JobCompleted | pb.JobFailed
 
 
@@ -35,9 +45,15 @@ class Source(Enum):
 
 @dataclass(slots=True)
 class Call:
-    """A courier's call at a stop. ``waiting`` has the lines that were priced when it was reported in time."""
+    """A courier's call at a stop.
+
+    Attributes:
+        part: The index of the courier's latest part when the call was first logged.
+        waiting: The lines that were priced when the call was reported in time.
+    """
 
     report: pb.StopReport
+    part: int = 0
     source: Source = Source.NOBODY
     waiting: Waiting | None = None
 
@@ -107,11 +123,11 @@ class Record:
         else:
             call.waiting = None
 
-        gives_up = report.step == FAILED and not (
-            report.is_stop_failure or get_stop(self.job, report.stop).purpose == BETWEEN
-        )
-        if call.source != Source.PHONE and not gives_up:
+        purpose = get_stop(self.job, report.stop).purpose
+        can_fail = purpose == BETWEEN or (report.is_stop_failure and purpose in (DROPOFF, SECOND_ATTEMPT))
+        if call.source != Source.PHONE and (report.step == COMPLETED or can_fail):  # giving up is not a call
             call.source = Source.LATE_REPORT
+            self._drop_guesses(call)
 
     def find_delivery(self, courier_id: str) -> Call | None:
         """Return a courier's delivery at the drop-off, if anybody has reported one."""
@@ -138,15 +154,24 @@ class Record:
 
     def find_last_part(self, courier_id: str) -> int:
         """Return the index of a courier's last part."""
-        return max(index for index, part in enumerate(self.parts) if part.courier_id == courier_id)
+        return max((index for index, part in enumerate(self.parts) if part.courier_id == courier_id), default=0)
 
     def get_first_id(self, stop_id: int) -> int:
         """Return the ID of the first attempt at a stop."""
         return get_stop(self.job, stop_id).first_attempt_id or stop_id
 
+    def _drop_guesses(self, call: Call) -> None:
+        """Forget the deliveries that a call disproves: skipped ones and, if it is a delivery itself, the desk's."""
+        guesses = (Source.NOBODY, Source.DESK) if call.report.step == COMPLETED else (Source.NOBODY,)
+        delivery = self.get_first_id(call.report.stop), COMPLETED
+        self.calls = {
+            key: other for key, other in self.calls.items() if key[1:] != delivery or other.source not in guesses
+        }
+
     def _find_call(self, courier_id: str, stop_id: int, step: pb.ProgressStep.ValueType) -> Call:
         key = courier_id, self.get_first_id(stop_id) if step == COMPLETED else stop_id, step
-        return self.calls.setdefault(key, Call(pb.StopReport(courier_id=courier_id, stop=stop_id, step=step)))
+        call = Call(pb.StopReport(courier_id=courier_id, stop=stop_id, step=step), self.find_last_part(courier_id))
+        return self.calls.setdefault(key, call)
 
     def _read_event(self, body: object, last_id: int, event_us: int) -> None:
         match body:
@@ -174,6 +199,12 @@ class Record:
                 handover = get_route(body.job)[find_last_handover(body.job)]
                 self.parts = self.parts or [Part(body.courier_id, PICKUP_ID)]
                 self.parts.append(Part(body.job.courier_id, handover.stop_id))
+            case pb.StopChanged() if self.parts and get_stop(body.job, self.parts[LAST].stop_id).state == REMOVED:
+                # An operator has dropped the handover, so its courier continues the previous part.
+                courier_id = self.parts.pop().courier_id
+                while get_stop(body.job, self.parts[LAST].stop_id).state == REMOVED:
+                    self.parts.pop()
+                self.parts[LAST] = self.parts[LAST]._replace(courier_id=courier_id)
             case pb.GoodsKept():
                 self.kept_us.setdefault(body.courier_id, event_us)
             case pb.OperatorActed() if body.intervention.kind == pb.INTERVENTION_KIND_CORRECT_CASH:

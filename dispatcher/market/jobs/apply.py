@@ -44,7 +44,6 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel import etas, plans, stop_times
 from dispatcher.market.travel.estimates import follow_ready_time, reported_delay_us
 from dispatcher.pricing.prices import add_waiting, append_line, count_follow_up, remove_detour, set_prices
-from dispatcher.pricing.tariffs import saturate
 from gig.v1 import pb
 
 Event = pb.Event
@@ -104,7 +103,7 @@ def job_cancelled(state: MarketState, event: Event) -> None:
     courier_id = job.courier_id
     if courier_id and job.job_id in state.couriers[courier_id].job_ids:
         settle(state, job, body)
-        _record_interruption(state, job, event, body.postings)
+        _record_interruption(state, job, event)
         remove_from_courier(state, courier_id, job.job_id, event, body)
 
 
@@ -112,7 +111,7 @@ def job_released(state: MarketState, event: Event) -> None:
     """Unassign a job from its courier and return it to the queue."""
     body = event.job_released
     job = get_job_for_update(state, body.job_id, event)
-    _record_interruption(state, job, event, body.postings)
+    _record_interruption(state, job, event)
     if body.postings.legs:
         journal.record(job.money, body.postings)
         add_earnings(state, body.courier_id, body.postings)
@@ -138,10 +137,9 @@ def job_released(state: MarketState, event: Event) -> None:
         note_setback(state, body.job_id, body.courier_id, body.reason)
 
 
-def _record_interruption(state: MarketState, job: pb.Job, event: Event, postings: pb.Postings | None = None) -> None:
+def _record_interruption(state: MarketState, job: pb.Job, event: Event) -> None:
     """Record that a courier's job was interrupted, in case their phone still has unsent reports about it."""
     earlier = state.incidents.find_interrupted(job.job_id, job.courier_id) or pb.InterruptedJob()
-    earned_amount = journal.sum_earnings_with_held(postings, job.courier_id) if postings else 0
 
     interrupted = pb.InterruptedJob(
         job_id=job.job_id,
@@ -153,7 +151,6 @@ def _record_interruption(state: MarketState, job: pb.Job, event: Event, postings
         pickup_distance_metres=job.pickup_distance_metres,
         trip_distance_metres=job.trip_distance_metres,
         needs_operator=not event.job_released.silent,
-        paid_minor_units=saturate(earlier.advance_minor_units + earned_amount),
         advance_minor_units=earlier.advance_minor_units,
         recorded=build_stop_reports(job),
         waiting=earlier.waiting,
@@ -217,14 +214,14 @@ def job_failed(state: MarketState, event: Event) -> None:
     append_line(job.pay, body.top_up)
     settle(state, job, body)
 
-    _record_interruption(state, job, event, body.postings)
+    _record_interruption(state, job, event)
     remove_from_courier(state, body.courier_id, body.job_id, event, body, return_point)
 
 
 def job_handed_over(state: MarketState, event: Event) -> None:
     """Pay the outgoing courier for their leg and unassign them. A later event records the new courier's acceptance."""
     body = event.job_handed_over
-    _record_interruption(state, state.jobs[body.job_id], event, body.postings)
+    _record_interruption(state, state.jobs[body.job_id], event)
     job = enter_job(state, event, body.job)
 
     journal.add_to_totals(job.money, body.postings)

@@ -76,7 +76,6 @@ def operator_acted(state: MarketState, event: Event) -> None:
 
     interrupted = state.incidents.find_interrupted(job_ids[0], courier_id) if job_ids else None
     if interrupted is not None:
-        interrupted.paid_minor_units += sum_earnings(body.postings, courier_id)
         if kind == pb.INTERVENTION_KIND_ACCEPT_REPORT:
             interrupted.advance_minor_units += sum_earnings(body.postings, courier_id)
         if kind == pb.INTERVENTION_KIND_REFUSE_REPORT:

@@ -10,14 +10,16 @@ from collections.abc import Iterator, Sequence
 
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
-from dispatcher.core.times import timestamp
+from dispatcher.core.times import set_time, timestamp, timestamp_us
 from dispatcher.ledger import journal
-from dispatcher.market.changes.agreed_trip import set_bill, with_agreed_trip
+from dispatcher.market.changes.agreed_trip import get_tariffs, set_bill, with_agreed_trip
 from dispatcher.market.changes.cancellation_fees import build_compensation_lines
+from dispatcher.market.changes.follow_ups import LATE_CHOICE_US
 from dispatcher.market.changes.jobs import find_courier_position
 from dispatcher.market.couriers.shifts import end_closing_shift, end_shift
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.loads import compute_kept_us, extract_courier_part, find_last_handover
+from dispatcher.market.job_model.record import Record
 from dispatcher.market.job_model.schedule import get_priced_legs
 from dispatcher.market.job_model.stops import (
     FIRST,
@@ -30,7 +32,7 @@ from dispatcher.market.job_model.stops import (
     to_point,
     with_route,
 )
-from dispatcher.market.jobs.progress import compute_part_top_up
+from dispatcher.market.jobs.progress import compute_part_top_up, get_previous_step_us
 from dispatcher.market.operations.assignments import (
     AGREED,
     build_checked_plan,
@@ -42,6 +44,13 @@ from dispatcher.market.operations.assignments import (
 )
 from dispatcher.market.payments.evidence import JobTrail
 from dispatcher.market.payments.odometer import Odometer
+from dispatcher.market.payments.rebilling import (
+    History,
+    get_job_with_history,
+    list_compensation,
+    rebill_pay,
+    select_pay_legs,
+)
 from dispatcher.market.people.profiles import get_profile
 from dispatcher.market.reservations.steps import take_reservation
 from dispatcher.market.rounds.offers import get_open_offers
@@ -54,8 +63,8 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.disclosure import is_near_home
 from dispatcher.market.travel.trips import fill_trip, measure_progress
-from dispatcher.pricing.bill import select_lines
-from dispatcher.pricing.prices import WAITING, remove_lines
+from dispatcher.pricing.bill import compute_bill, select_lines
+from dispatcher.pricing.prices import TOP_UP, WAITING, remove_lines
 from geo.travel.models import scalar_great_circle_m
 from gig.v1 import pb
 
@@ -72,11 +81,12 @@ def hand_over_job(state: MarketState, request: pb.InterveneRequest, context: Con
     _check_agreement(job.courier_id, require_details(request, "assignment"))
 
     record_intervention(context, pb.INTERVENTION_KIND_HAND_OVER_JOB, request, **get_job_fields(job))
+    history = get_job_with_history(state, context)[1] if _find_open_handover(job) else ()
     place = _get_requested_place(request) or _find_open_handover(job)
     if place is None:
         place = _find_courier_place(state, job, context.live.seen(job.courier_id))
 
-    rest = _take_load(state, job, place, request.assignment, context)
+    rest = _take_load(state, job, place, request, context, history)
     end_closing_shift(state, job.courier_id, context.events[-1].job_handed_over.postings, context.now_us, context)
     _give_jobs(state, [rest], request, context)
     return job.job_id
@@ -113,7 +123,7 @@ def hand_over_route(state: MarketState, request: pb.InterveneRequest, context: C
                 or _get_requested_place(request)
                 or _find_common_place(state, held_jobs, context)
             )
-            jobs.append(_take_load(state, job, place, assignment, context))
+            jobs.append(_take_load(state, job, place, request, context))
             pay.MergeFrom(context.events[-1].job_handed_over.postings)
         else:
             kind = pb.INTERVENTION_KIND_REASSIGN_JOB
@@ -170,8 +180,18 @@ def find_meetings(state: MarketState, courier_id: str) -> Iterator[pb.Meeting]:
         yield pb.Meeting(job_id=job_id, colleague_name=name, gives=gives, place=visible_place)
 
 
-def _take_load(state: MarketState, job: pb.Job, place: pb.Place, assignment: pb.Assignment, context: Context) -> pb.Job:
-    """Draft a handover at ``place`` that ends the current courier's part. Return the rest as a standalone job."""
+def _take_load(
+    state: MarketState,
+    job: pb.Job,
+    place: pb.Place,
+    request: pb.InterveneRequest,
+    context: Context,
+    history: History = (),
+) -> pb.Job:
+    """Draft a handover at ``place`` that ends the current courier's part. Return the rest as a standalone job.
+
+    ``history`` is needed to move a handover that is still open.
+    """
     now_us = context.now_us
     job = with_agreed_trip(state, job)
     new_job = _add_handover_stop(state, job, place, now_us)
@@ -179,16 +199,20 @@ def _take_load(state: MarketState, job: pb.Job, place: pb.Place, assignment: pb.
     remove_lines(new_job.pay, WAITING)
     bill = set_bill(state, new_job)  # the ride continues, so the final driver enters the taximeter amount
 
+    new_job.courier_id = ""  # until the new courier is set below, all of the pay so far is for earlier parts
     begin = find_last_handover(job)
     end = find_last_handover(new_job)
+    if not request.HasField("handover_place"):
+        _note_outdated_position(job, get_route(new_job)[end], context)
+
     if _find_open_handover(job):
-        pay_lines = build_compensation_lines(state, job, pb.JOB_STATE_ASSIGNED)
+        pay_lines = _settle_open_handover(state, job, new_job, request, context, history)
     else:
         pay_lines = [*bill.earlier_pays[-1].lines, *select_lines(job.pay, WAITING)]
         pay_lines += compute_part_top_up(state, new_job, end, pay_lines, now_us - compute_kept_us(job, now_us))
 
     rest = _build_remaining_job(state, new_job, now_us)
-    new_job.courier_id = assignment.courier_id
+    new_job.courier_id = request.assignment.courier_id
     new_job.offer_id = ""
 
     body = context.add().job_handed_over
@@ -205,6 +229,46 @@ def _take_load(state: MarketState, job: pb.Job, place: pb.Place, assignment: pb.
         trail.vouch(end, now_us)
         body.evidence.CopyFrom(trail.record)
     return rest
+
+
+def _note_outdated_position(job: pb.Job, handover: pb.JobStop, context: Context) -> None:
+    """Record on a new handover that its place is only where the courier was seen a while ago."""
+    position = context.live.seen(job.courier_id)
+    seen_us = max(position.time_us if position else 0, get_previous_step_us(job))
+    if _find_open_handover(job):
+        seen_us = timestamp_us(open_stops(job)[FIRST].last_seen_time)
+    if 0 < seen_us < context.now_us - LATE_CHOICE_US:
+        set_time(handover.last_seen_time, seen_us)
+
+
+def _settle_open_handover(
+    state: MarketState, job: pb.Job, new_job: pb.Job, request: pb.InterveneRequest, context: Context, history: History
+) -> list[pb.PriceLine]:
+    """Pay the courier who still has the load for the way to the new place, and return the current courier's pay.
+
+    The current courier never collected the load, so they were sent out in vain, unless they are that same courier.
+    """
+    compensation = build_compensation_lines(state, job, pb.JOB_STATE_ASSIGNED)
+    if not history:
+        return compensation
+
+    passed_ids = [stop.stop_id for stop in get_route(job)[: find_last_handover(job)]]
+    courier_ids = [part.courier_id for part in Record.read(job, history).parts if part.stop_id in passed_ids]
+    carrier_id = courier_ids[-1]
+    pays = zip(courier_ids, compute_bill(new_job, get_tariffs(state, job)).earlier_pays, strict=True)
+    lines = [line for courier_id, pay in pays if courier_id == carrier_id for line in pay.lines]
+
+    posted = pb.Postings(legs=select_pay_legs(new_job, history, carrier_id))
+    lines += [line for line in journal.to_price_lines(posted, journal.COURIER) if line.kind in (WAITING, TOP_UP)]
+    difference = rebill_pay(new_job, history, carrier_id, lines)
+    if carrier_id == job.courier_id:
+        return journal.to_price_lines(difference, journal.COURIER)
+
+    if difference.legs and not state.is_hourly(carrier_id):
+        fields = get_job_fields(job) | {"courier_id": carrier_id}
+        record_intervention(context, request.kind, request, difference, **fields)
+        journal.add_to_totals(new_job.money, difference)
+    return [] if list_compensation(history, job.courier_id) else compensation
 
 
 def _give_jobs(

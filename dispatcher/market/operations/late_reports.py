@@ -20,10 +20,12 @@ from dispatcher.market.changes.jobs import plan_after_change
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import differs_from_due
+from dispatcher.market.job_model.lifecycle import is_finished
 from dispatcher.market.job_model.record import COMPLETED, FAILED, Record
 from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, RETURN, is_returning, open_stops
 from dispatcher.market.jobs.decide import list_served_charges, withdraw_offers
-from dispatcher.market.operations.recorded_bill import collect_cash, derive_job, is_finished
+from dispatcher.market.operations.recorded_bill import derive_job
+from dispatcher.market.operations.recorded_cash import collect_cash
 from dispatcher.market.payments.evidence import vouch_for_route
 from dispatcher.market.payments.rebilling import (
     History,
@@ -185,12 +187,14 @@ def _draft_new_bill(
     """Draft an intervention for each courier whose money changes, and then the accepted reports with the new job."""
     has_new_bill = is_finished(new_job) and _summarise(job) != _summarise(new_job)
     billed_id = new_job.courier_id or work.courier_id
+    affected_ids = {courier_id for courier_id, changes in postings.items() if changes.legs or changes.transfers}
+    if has_new_bill:
+        affected_ids.add(billed_id)
+    if job.state in lifecycle.HELD and job.stops != new_job.stops:
+        affected_ids.add(job.courier_id)
+
     acted = {}
-    changed_ids = {courier_id for courier_id, changes in postings.items() if changes.legs or changes.transfers}
-    for courier_id in (
-        *sorted((changed_ids | ({billed_id} if has_new_bill else set())) - {work.courier_id}),
-        work.courier_id,
-    ):
+    for courier_id in (*sorted(affected_ids - {work.courier_id}), work.courier_id):
         fields = get_job_fields(job) | {"courier_id": courier_id}
         record_intervention(context, ACCEPT_REPORT, request, postings[courier_id], **fields)
         acted[courier_id] = context.events[LAST].operator_acted

@@ -11,7 +11,6 @@ from itertools import accumulate, pairwise
 from dispatcher.core.messages import clear_fields, copy_message
 from dispatcher.core.times import duration_us, set_time, timestamp_us
 from dispatcher.market.changes.follow_ups import build_return_stop, fill_unloaded, find_missed_stops
-from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.record import COMPLETED, Call, Part, Record, Source
 from dispatcher.market.job_model.schedule import Leg, set_legs
 from dispatcher.market.job_model.stops import (
@@ -28,23 +27,24 @@ from dispatcher.market.job_model.stops import (
     with_route,
 )
 from dispatcher.market.state.market import MarketState
-from dispatcher.market.travel.trips import measure_job_leg
+from dispatcher.market.travel.trips import measure_job_leg, measure_progress
+from geo.units import Point
 from gig.v1 import pb
 
 OPEN = pb.STOP_STATE_OPEN
 Legs = dict[tuple[int, int], Leg]
 
 
-def derive_route(state: MarketState, job: pb.Job, record: Record) -> tuple[pb.Job, list[Part]]:
+def derive_route(state: MarketState, job: pb.Job, record: Record, *, can_continue: bool) -> tuple[pb.Job, list[Part]]:
     """Return a copy of a job with the stops and legs that follow from its record, and the parts that count.
 
     A call-off counts if nobody called at the drop-off. A handover counts if the next courier called beyond it, or if
-    something is left to do. A return counts if goods are left. The job must have an agreed trip.
+    something is left to do. A return counts if goods are left. One is added only if the job ``can_continue``.
     """
     new_job = copy_message(job)
     part_indexes = _apply_calls(new_job, record)
-    left = _list_stops_left(new_job)
-    parts = _list_parts(new_job, record, part_indexes, is_work_left=bool(left))
+    left = _list_stops_left(new_job, can_continue=can_continue)
+    parts = _list_parts(new_job, record, left)
 
     route = []
     finished = [stop for stop in _sort_stops(new_job) if stop.state != OPEN and stop.purpose not in (HANDOVER, RETURN)]
@@ -57,16 +57,17 @@ def derive_route(state: MarketState, job: pb.Job, record: Record) -> tuple[pb.Jo
     if has_new_return:
         fill_unloaded(get_route(new_job)[LAST], copy_message(new_job))
     new_job = with_route(new_job, [*route, *left])
+    _move_guessed_handovers(new_job)
     _set_legs(state, job, new_job)
     _drop_lapsed_decisions(job, new_job)
     return new_job, parts
 
 
 def find_call(record: Record, stop: pb.JobStop) -> Call | None:
-    """Return the call that decides a stop: a delivery before a failure, a phone before the desk, then the first."""
+    """Return the call that decides a stop: the first delivery, or else the first failure."""
     courier_ids = [part.courier_id for part in record.parts]
     calls = [call for call in record.iter_calls(stop) if call.report.courier_id in courier_ids]
-    return min(calls, key=lambda call: (call.report.step != COMPLETED, call.source == Source.DESK), default=None)
+    return min(calls, key=lambda call: call.report.step != COMPLETED, default=None)
 
 
 def _apply_calls(job: pb.Job, record: Record) -> dict[int, int]:
@@ -91,7 +92,7 @@ def _apply_calls(job: pb.Job, record: Record) -> dict[int, int]:
         is_unvisited = stop.state == OPEN or stop.is_called_off
         implying_call = last_call or (next(filter(None, calls.values()), None) if stop is job.stops[FIRST] else None)
         if call is None and is_unvisited and stop.purpose in ORDERED and implying_call:
-            call = Call(pb.StopReport(courier_id=implying_call.report.courier_id, step=COMPLETED))
+            call = Call(pb.StopReport(courier_id=implying_call.report.courier_id, step=COMPLETED), implying_call.part)
             ahead_us = duration_us(job.trip_duration) if stop is job.stops[FIRST] else 0
             set_time(call.report.time, implying_call.at_us - ahead_us)
         if call is None or call.source in (Source.DESK, Source.PHONE):
@@ -99,7 +100,7 @@ def _apply_calls(job: pb.Job, record: Record) -> dict[int, int]:
             continue
 
         if not any(other.report.step != COMPLETED for other in record.iter_calls(stop) if other is not call):
-            part_indexes[stop.stop_id] = record.find_last_part(call.report.courier_id)
+            part_indexes[stop.stop_id] = min(call.part, len(record.parts) - 1)
         _end_stop(job, record, stop, call, previous_us)
         previous_us = timestamp_us(stop.end_time)
     return part_indexes
@@ -136,7 +137,7 @@ def _find_part(record: Record, parts: Sequence[Part], index: int) -> Part:
     return [part for part in record.parts[: index + 1] if part in parts][LAST]
 
 
-def _list_stops_left(job: pb.Job) -> list[pb.JobStop]:
+def _list_stops_left(job: pb.Job, *, can_continue: bool) -> list[pb.JobStop]:
     """Return the open stops without attempts at stops that were served. If none are left, return any goods on board."""
     route = get_route(job)
     served_ids = {stop.first_attempt_id or stop.stop_id for stop in route if stop.state == pb.STOP_STATE_SERVED}
@@ -157,17 +158,17 @@ def _list_stops_left(job: pb.Job) -> list[pb.JobStop]:
         return left
     if route[LAST].purpose == RETURN:
         return [route[LAST]]
-    return [] if job.state in lifecycle.TERMINAL else [build_return_stop(job)]
+    return [build_return_stop(job)] if can_continue else []
 
 
-def _list_parts(job: pb.Job, record: Record, part_indexes: dict[int, int], *, is_work_left: bool) -> list[Part]:
+def _list_parts(job: pb.Job, record: Record, left: Sequence[pb.JobStop]) -> list[Part]:
     """Return the parts whose couriers had something to do, and mark the handovers that their calls imply as served."""
+    is_work_left = any(stop.state != pb.STOP_STATE_SERVED for stop in left)
     busy_indexes = {FIRST}
     for stop in get_route(job):
         call = find_call(record, stop)
-        if call is not None and stop.purpose not in (HANDOVER, RETURN):
-            is_late = call.source == Source.LATE_REPORT
-            busy_indexes.add(record.find_last_part(call.report.courier_id) if is_late else part_indexes[stop.stop_id])
+        if call is not None and (stop in left or stop.purpose not in (HANDOVER, RETURN)):
+            busy_indexes.add(call.part)
 
     parts: list[Part] = []
     for index, part in reversed(list(enumerate(record.parts))):
@@ -178,6 +179,14 @@ def _list_parts(job: pb.Job, record: Record, part_indexes: dict[int, int], *, is
         if index in busy_indexes or (start.state != pb.STOP_STATE_REMOVED and (parts or is_work_left)):
             parts.insert(0, part)
     return parts
+
+
+def _move_guessed_handovers(job: pb.Job) -> None:
+    """Move a handover from its courier's last known position to the stop that they turn out to have reached since."""
+    for previous, stop in pairwise(_list_visited(job)):
+        seen_us = timestamp_us(stop.last_seen_time)
+        if 0 < seen_us < timestamp_us(previous.end_time) and previous.purpose != HANDOVER:
+            stop.place.CopyFrom(previous.place)
 
 
 def _drop_lapsed_decisions(job: pb.Job, new_job: pb.Job) -> None:
@@ -204,6 +213,7 @@ def _set_legs(state: MarketState, job: pb.Job, new_job: pb.Job) -> None:
     old_legs = {
         (start.stop_id, end.stop_id): Leg(end.distance_metres, end.duration.seconds)
         for start, end in pairwise(_list_visited(job))
+        if all(stop.place == get_stop(new_job, stop.stop_id).place for stop in (start, end))
     }
 
     visited = _list_visited(new_job)
@@ -213,7 +223,7 @@ def _set_legs(state: MarketState, job: pb.Job, new_job: pb.Job) -> None:
     if legs == old_legs:
         return
 
-    direct_stops = [stop for stop in visited if stop.purpose != HANDOVER]
+    direct_stops = [stop for stop in _sort_stops(new_job) if stop in visited and stop.purpose != HANDOVER]
     direct_legs = legs if direct_stops == visited else _measure_legs(state, new_job, direct_stops, legs | ordered_legs)
     driven = _add_legs(legs.values())
     direct = _add_legs(direct_legs.values())
@@ -239,10 +249,29 @@ def _measure_legs(state: MarketState, job: pb.Job, stops: Sequence[pb.JobStop], 
             continue
 
         left_us = timestamp_us(start.end_time if start.purpose != HANDOVER else start.handover_time)
-        positions = [start.place.position, end.place.position]
-        if end.purpose == RETURN and job.follow_up.called_off_by and timestamp_us(job.agreed.turn_time) > left_us:
-            positions.insert(1, job.agreed.turn_position)
         at_us = left_us or state.time_us
-        pieces = [measure_job_leg(state, job, *points, at_us=at_us) for points in pairwise(map(to_point, positions))]
-        legs[key] = _add_legs(pieces)
+        has_turn = (
+            end.purpose == RETURN and job.follow_up.called_off_by and timestamp_us(job.agreed.turn_time) > left_us
+        )
+        target = to_point(job.agreed.turn_position if has_turn else end.place.position)
+
+        leg = measure_job_leg(state, job, to_point(start.place.position), target, at_us)
+        if (has_turn or end.purpose == HANDOVER) and start.state == pb.STOP_STATE_FAILED:
+            leg = _measure_after_failure(state, job, stops[: len(legs) + 1], legs, target, at_us) or leg
+        if has_turn:
+            leg = _add_legs([leg, measure_job_leg(state, job, target, to_point(end.place.position), at_us)])
+        legs[key] = leg
     return legs
+
+
+def _measure_after_failure(
+    state: MarketState, job: pb.Job, behind: Sequence[pb.JobStop], legs: Legs, here: Point, at_us: int
+) -> Leg | None:
+    """Measure the way from a failed stop, which the courier may have skipped, or return None if none was to follow."""
+    ahead = next((end for start, end in pairwise(job.agreed.legs) if start.stop_id == behind[LAST].stop_id), None)
+    if ahead is None:
+        return None
+
+    trip = with_route(job, [*behind, get_stop(job, ahead.stop_id)])
+    set_legs(trip, [Leg(0, 0), *legs.values(), Leg(ahead.metres, ahead.seconds)], trip_s=0)
+    return measure_progress(state, trip, here, at_us, passed=len(behind)).leg

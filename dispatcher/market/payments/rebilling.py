@@ -95,6 +95,12 @@ def select_pay_legs(job: pb.Job, history: History, courier_id: str) -> list[pb.P
     return [leg for leg in legs if leg.account == journal.COURIER and not leg.held]
 
 
+def list_compensation(history: History, courier_id: str) -> list[pb.Posting]:
+    """Return what a courier has been paid for a job because they were sent out in vain."""
+    legs = (leg for postings in _iter_postings(history) for leg in postings.legs)
+    return [leg for leg in legs if leg.holder_id == courier_id and leg.why == journal.SENT_IN_VAIN]
+
+
 def rebill_cash(job: pb.Job, history: History, transfers: Sequence[pb.Posting]) -> dict[str, pb.Postings]:
     """Return each courier's postings that bring the cash booked for a job to these transfers."""
     posted = [transfer for postings in _iter_postings(history) for transfer in postings.transfers]
@@ -171,6 +177,7 @@ def _select_posted_legs(job: pb.Job, history: History, courier_id: str) -> list[
         separate_lines |= journal.PASSED_ON
 
     legs = []
+    has_handed_over = any(event.job_handed_over.courier_id == job.courier_id for event in history)
     is_earlier_part = False  # whether the event precedes the last courier's last acceptance of the job
     for event in history:
         kind = event.WhichOneof("body")
@@ -182,12 +189,13 @@ def _select_posted_legs(job: pb.Job, history: History, courier_id: str) -> list[
             continue
 
         is_charge = event.operator_acted.intervention.kind == pb.INTERVENTION_KIND_ADD_CHARGE
-        is_addition = is_charge or (kind == "job_handed_over" and is_earlier_part)
+        is_addition = is_charge or (has_handed_over and is_earlier_part)
         is_separate = kind in _EARLIER_BOOKINGS or (is_addition and not is_taken_back)
 
         for leg in event_body(event).postings.legs:
             is_other_courier = leg.account == journal.COURIER and leg.holder_id != courier_id
-            if (leg.held or not is_separate) and leg.line not in separate_lines and not is_other_courier:
+            is_outside = leg.line in separate_lines or leg.why == journal.SENT_IN_VAIN
+            if (leg.held or not is_separate) and not (is_outside or is_other_courier):
                 legs.append(leg)
     return legs
 

@@ -5,7 +5,6 @@ import { giveJob, hasCandidates, panelActions, settlingButtons } from "/assets/d
 import { linkTo } from "/assets/desk/address.js";
 import { describeNeed, jobsOf } from "/assets/desk/attention.js";
 import { board, clientOf, learnNames, loadNames, nameOf, numberOf, tourWith } from "/assets/desk/board.js";
-import { showChanges } from "/assets/desk/changes.js";
 import { jobItem, jobRow, tourItem } from "/assets/desk/job_list.js";
 import { historyPart, part } from "/assets/desk/panel_parts.js";
 import { proposalFor, proposalNotice } from "/assets/desk/proposals.js";
@@ -41,9 +40,7 @@ import {
 } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { currencyOf, minorUnits, money, moneyOf, sum } from "/assets/shared/money.js";
-import { viewerId } from "/assets/shared/session.js";
 import { cashAt, etaOf, isOpen, labelHandovers, stopFailure, stopName } from "/assets/shared/stops.js";
-import { write } from "/assets/shared/writes.js";
 
 const SUGGESTED = 3;
 const ESTIMATES = {
@@ -335,31 +332,19 @@ export function needNotice(id, about = null) {
  */
 function lateReport(job, { sentence, courier }) {
   const subject = { jobIds: [job.jobId], completion: { courierId: courier } };
-  /** @type {Partial<api.InterveneRequest>} */
-  const request = {
-    ...subject,
-    operatorId: viewerId(),
-    kind: "INTERVENTION_KIND_ACCEPT_REPORT",
-    reason: gettext("The work was done as reported"),
-  };
-  const accept = attempting($("subject-error"), async () => {
-    const [{ error }] = (await write("OperationsService/Intervene", request)).results;
-    if (error) throw new Error(capital(error));
-    await showChanges();
-  });
-  const name = gettext("Reject report");
-  const refuse = () => openAction({ kind: "REFUSE_REPORT", name, subject }, { title: numberOf(job), jobs: [job] });
+  const decide = (kind, name, reasons, style) =>
+    button(name, () => openAction({ kind, name, subject, reasons }, { title: numberOf(job), jobs: [job] }), {
+      class: style,
+    });
   return el(
     "div",
     { class: "notice warn stack" },
     el("p", { lang: "en" }, sentence),
-    !job.endTime &&
-      el("p", {}, gettext("Accepting a reported delivery ends the job, even if another courier now has it.")),
     el(
       "div",
       { class: "buttons" },
-      button(gettext("Accept report"), accept, { class: "small primary" }),
-      button(name, refuse, { class: "small" }),
+      decide("ACCEPT_REPORT", gettext("Accept report"), [gettext("The work was done as reported")], "small primary"),
+      decide("REFUSE_REPORT", gettext("Reject report"), [], "small"),
     ),
   );
 }

@@ -202,7 +202,8 @@ addEventListener(
     const control = /** @type {Element} */ (event.target).closest("button");
     if (event.detail < 2) clicked = control;
     if (!control || !event.detail) return;
-    if (["touch", "pen"].includes(event.pointerType) || matchMedia("(pointer: coarse)").matches) return ignoreSecondTap(control);
+    if (["touch", "pen"].includes(event.pointerType) || matchMedia("(pointer: coarse)").matches)
+      return ignoreSecondTap(control);
     if (control === clicked) return;
     event.preventDefault();
     event.stopPropagation();

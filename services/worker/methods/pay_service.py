@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import asyncio
 
+from dispatcher.core.stops import FIRST
 from dispatcher.languages.reasons import write_sentences
 from dispatcher.log import lookups
 from dispatcher.market import queries
-from dispatcher.market.job_model.loads import extract_courier_part
+from dispatcher.market.job_model.loads import extract_courier_part, find_last_handover
 from dispatcher.pricing.tariffs import saturate
 from gig.v1 import pb
 from services.calls.call import Call
@@ -102,6 +103,10 @@ class PayService:
         market_id = self._runtime.market_id
         jobs = await lookups.list_courier_jobs(pool, market_id, courier_id, since_us, until_us, paid_ids)
         handovers = await lookups.list_handovers(pool, market_id, courier_id, paid_ids)
+        undone_ids = {
+            job.job_id for job in jobs if find_last_handover(job) == FIRST
+        }  # a late report can undo a handover
+        handovers = [event for event in handovers if event.job_handed_over.job_id not in undone_ids]
         return [*map(extract_courier_part, jobs), *map(build_handover_part, handovers)]
 
     async def get_account(self, call: Call[pb.GetAccountRequest]) -> pb.GetAccountResponse:

@@ -152,6 +152,7 @@ async def test_after_a_worker_is_lost_the_dashboard_shows_the_loss_and_every_pan
     await asyncio.to_thread(client.wait_until, 'rate(gig_bus_request_seconds_count{market="paris"}[30s]) > 0')
     panels = [queries(panel, "paris").values() for panel in (*PANELS["gig-cluster"], TITLED["CPU"], TITLED["Memory"])]
     assert max(sum(len(client.values(expr)) for expr in panel) for panel in panels) <= MAX_SERIES
+    await asyncio.to_thread(client.wait_until, "gig:up == 0")  # a recording rule lags behind the scrape
     assert client.values(queries(TITLED["Processes down"], "paris")["Processes down"]) == [1]
     empty = [expr for panel in panels for expr in panel if not client.values(expr)]
     assert [expr for expr in empty if not any(name in expr for name in NO_SUCH_EVENTS)] == []

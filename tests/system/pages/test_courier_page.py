@@ -527,6 +527,10 @@ async def test_the_desk_accepts_a_late_delivery_with_another_amount_by_one_click
     await expect(accept).to_be_visible()
     await check_accessible(page)
     await accept.click()
+    dialog = page.get_by_role("dialog", name="Accept report")
+    await expect(dialog).to_contain_text("cash collected is $30.50")
+    await dialog.get_by_role("button", name="The work was done as reported").click()
+    await dialog.get_by_role("button", name="Confirm").click()
     await expect(page.locator("#stops")).to_contain_text("collected $30.50 instead of $35.00 · one cake was missing")
     await expect(accept).to_be_hidden()
     assert (await shift.result(job)).state == pb.JOB_STATE_COMPLETED

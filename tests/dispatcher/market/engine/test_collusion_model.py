@@ -378,8 +378,9 @@ class MovingCollusion(Collusion):
     @rule(restarts=st.booleans())
     def go_offline_or_see_a_restart(self, restarts: bool) -> None:
         if restarts:  # the odometer then starts from the last logged position
-            state = self.harness.market.state
-            self.metres += scalar_great_circle_m(*state.columns.last_point(state.courier_index["bo"]), *self.harness.at)
+            logged = self.harness.market.courier_view("bo").position
+            if logged.ByteSize():
+                self.metres += scalar_great_circle_m(logged.latitude, logged.longitude, *self.harness.at)
         super().go_offline_or_see_a_restart(restarts)
 
     def worth_of_work(self) -> float:

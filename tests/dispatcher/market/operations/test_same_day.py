@@ -16,6 +16,7 @@ from dispatcher.core import commands
 from dispatcher.core.commands import Command, PositionUpdate
 from dispatcher.core.errors import DispatchError, NotYours, WrongState
 from dispatcher.core.events import WITH_POSTINGS, event_body
+from dispatcher.core.roles import Role
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market, queries
@@ -99,14 +100,15 @@ class Run(MarketHarness):
         self.desk("assign_job", assignment=to("bo", AGREED))
 
     def join(self, courier_id: str) -> None:
-        self.online(courier_id, north(*self.at), capacity=pb.Load(parcels=9, persons=4))
+        with suppress(WrongState):  # they may be online already
+            self.online(courier_id, north(*self.at), capacity=pb.Load(parcels=9, persons=4))
 
     def desk(self, kind: str, **fields: object) -> None:
         self.do(intervention(kind, "job", live=Phone(self.seen), **fields, **BY))
 
-    def hand_over(self) -> None:
-        self.join("cy")
-        self.desk("hand_over_job", assignment=to("cy", AGREED), handover_place=place_at(north(*self.at)))
+    def hand_over(self, courier_id: str = "cy") -> None:
+        self.join(courier_id)
+        self.desk("hand_over_job", assignment=to(courier_id, AGREED), handover_place=place_at(north(*self.at)))
 
     def drive(self, to_point: tuple[int, int]) -> None:
         self.now += round(30 + dist(self.at, to_point) / 8) * SECOND
@@ -174,7 +176,7 @@ def tell(day: Day, telling: Telling) -> Run:
         is_last = index == len(day.doors)
         stop_id = DROPOFF_ID if is_last else index or PICKUP_ID
         run.drive(at)
-        reports = [(courier_id, stop_id, "ARRIVED", run.now)]
+        reports = [(courier_id, stop_id, "ARRIVED", run.now)] * bool(wait_s)
         run.now += wait_s * SECOND
         if is_last and day.meter:
             reports.append((courier_id, stop_id, "METER", run.now, day.meter))
@@ -288,9 +290,75 @@ def test_a_courier_sent_out_in_vain_is_compensated_once_and_the_one_who_delivere
     assert run.courier_state("cy") == "FREE"
 
 
-def test_giving_up_late_does_not_count_as_a_call_at_the_drop_off() -> None:
-    run = Run(Day(THREE_DOORS))
+def pick_up(day: Day) -> Run:
+    run = Run(day)
     run.send("bo", PICKUP_ID, "COMPLETED", run.now)
+    return run
+
+
+def test_a_handover_at_an_outdated_position_moves_to_the_last_stop_reached() -> None:
+    run = pick_up(Day(THREE_DOORS))
+    for stop_id in (1, 2):
+        run.drive((1000 * stop_id, 0))
+        run.unsent.append(("bo", stop_id, "COMPLETED", run.now))
+    run.join("cy")
+    run.desk("hand_over_job", assignment=to("cy", AGREED))
+    run.catch_up(Telling())
+
+    assert [one.place for one in open_stops(run.job())] == [place_at(north(2000)), place_at(north(4000))]
+    assert (run.totals()["bo", pb.ACCOUNT_COURIER, False], run.job().pay.total.minor_units) == (600, 600)
+
+
+def test_a_job_that_goes_back_to_its_first_courier_keeps_its_fare_and_his_first_part() -> None:
+    run = pick_up(Day(THREE_DOORS))
+    for stop_id, giver, receiver in ((1, "bo", "cy"), (2, "cy", "bo")):
+        run.drive((1000 * stop_id + 500, 0))
+        run.hand_over(receiver)
+        run.send(giver, stop_id, "COMPLETED", run.now - SECOND)
+        run.accept()
+        run.serve_added_stop(receiver, HANDOVER)
+    run.send("bo", DROPOFF_ID, "COMPLETED", run.now)
+
+    totals = without_compensation(run)
+    assert (totals["ann", pb.ACCOUNT_CLIENT], totals["bo", pb.ACCOUNT_COURIER]) == (-1200, 2 * (300 + 225))
+
+
+def test_moving_an_open_handover_pays_the_courier_with_the_load_and_compensates_the_others_once() -> None:
+    run = pick_up(Day(THREE_DOORS))
+    for metres, courier_id in enumerate(["cy", "di", "cy", "di"], 2):
+        run.drive((100 * metres, 0))
+        run.hand_over(courier_id)
+
+    pay = {key[0]: amount for key, amount in run.totals().items() if key[1] == pb.ACCOUNT_COURIER}
+    assert pay == {"bo": 300 + 75, "cy": COMPENSATION, "di": COMPENSATION}
+
+
+def test_a_courier_keeps_a_job_whose_handover_an_operator_has_dropped() -> None:
+    run = pick_up(Day(THREE_DOORS))
+    run.hand_over()
+    about = {"client_id": "ann", "job_id": "job"}
+    by_desk = {"role": Role.OPERATOR, "caller_id": "olu"}
+    run.do(Command(pb.QuoteChangeRequest(**about, stops={}), **by_desk))
+    run.do(Command(pb.ChangeJobRequest(**about, change_id=run.job().change.change_id, accept_late=True), **by_desk))
+    run.send("bo", 1, "COMPLETED", run.now)
+    run.accept()
+    run.send("cy", DROPOFF_ID, "COMPLETED", run.now)
+
+    assert (run.state(), run.totals()["bo", pb.ACCOUNT_COURIER_CASH, False]) == ("COMPLETED", -100)
+
+
+def test_a_queued_job_that_was_delivered_apart_from_one_door_ends() -> None:
+    run = Run(Day(THREE_DOORS))
+    run.desk("unassign_job")
+    run.send("bo", 1, "FAILED", run.now)
+    run.send("bo", DROPOFF_ID, "COMPLETED", run.now)
+    run.accept()
+
+    assert (run.state(), run.totals()["bo", pb.ACCOUNT_COURIER_CASH, False]) == ("COMPLETED", -200)
+
+
+def test_giving_up_late_does_not_count_as_a_call_at_the_drop_off() -> None:
+    run = pick_up(Day(THREE_DOORS))
     run.hand_over()
     run.send("bo", 0, "FAILED", run.now)
     run.accept()

@@ -20,7 +20,7 @@ from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import queries
 from dispatcher.market.changes import agreed_trip
 from dispatcher.market.job_model.stops import DROPOFF_ID
-from dispatcher.market.operations import corrections, recorded_bill
+from dispatcher.market.operations import corrections, recorded_bill, recorded_cash
 from dispatcher.market.payments.rebilling import rebill
 from dispatcher.market.state.market import MarketState
 from dispatcher.pricing import prices
@@ -476,7 +476,7 @@ def set_fare_alone(job: pb.Job, fare: int, code: int) -> None:
     ("order", "story", "fault", "violation"),
     [
         ({"pays_cash": True}, report_meter_late, (recorded_bill, "find_meter", lambda _work: None), "recorded fare"),
-        (PARCEL, deliver_after_call_off, (recorded_bill, "RETURN", None), "cash at the return"),
+        (PARCEL, deliver_after_call_off, (recorded_cash, "RETURN", None), "cash at the return"),
         (PARCEL, deliver_after_call_off, (agreed_trip, "set_prices", lambda *_: None), "but its bill is"),
         ({"pays_cash": True}, correct_typo, (corrections, "set_final_fare", set_fare_alone), "pay for the final fare"),
         ({"pays_cash": True}, correct_typo, (corrections, "rebill", lambda *_, **__: pb.Postings()), "posted"),
