@@ -62,7 +62,8 @@ class BillCheck:
                 self._client_tariffs[intervention.client_id, tariff.version] = tariff
             case pb.StopChanged(job=job) if job.job_id in self._couriers:
                 dropped_ids = {stop.stop_id for stop in job.stops if stop.state == pb.STOP_STATE_REMOVED}
-                if next(reversed(self._couriers[job.job_id]), None) in dropped_ids:  # two parts have become one
+                is_merged = next(reversed(self._couriers[job.job_id]), None) in dropped_ids
+                if is_merged or not job.HasField("agreed"):  # the earlier parts were paid under other terms
                     self._couriers[job.job_id].clear()
             case pb.JobHandedOver(job=job):
                 handover = [stop for stop in get_route(job) if stop.purpose == HANDOVER][LAST]

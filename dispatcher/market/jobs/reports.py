@@ -253,7 +253,7 @@ def keep_late_report(state: MarketState, request: pb.ReportProgressRequest, cont
         is_work = stop.state == pb.STOP_STATE_REMOVED or (needs_operator and report.step == COMPLETED)
         is_work |= is_left_out(job, stop) and (report.step == ARRIVED or report.is_stop_failure)
     else:
-        is_work = bool(work.recorded or work.waiting) or progress.step not in GIVING_UP
+        is_work = bool(work.recorded or work.waiting) or report.is_stop_failure or progress.step not in GIVING_UP
 
     if not (is_work or progress.HasField("cash_minor_units")) or not is_new:
         return False
