@@ -94,11 +94,13 @@ class PastJob:
     Attributes:
         rated: A (side, was initially hidden) pair for each rating that has taken effect.
         events: The job's events, newest first. Loaded only if the market asked for them.
+        policy: The policy that priced the job, if it has been replaced. Loaded with the events.
     """
 
     job: pb.Job
     rated: tuple[tuple[int, bool], ...] = ()
     events: tuple[pb.Event, ...] = ()
+    policy: pb.Policy | None = None
 
 
 class _OwnRequest(Protocol):

@@ -88,7 +88,9 @@ def build_failure_postings(job: pb.Job, charges: Sequence[pb.PriceLine], tax_bas
     legs = [_build_leg(CLIENT, job.client_id, -line.minor_units, line.kind, get_why(line)) for line in charges]
     legs += _build_pay_legs(job.pay.lines, job.courier_id)
     legs += [_build_leg(TAX, "", tax, pb.PRICE_LINE_KIND_TAX), _build_leg(PLATFORM, "", fare - tax - pay, BASE)]
-    return _build_postings(job.pay.total.currency_code, legs)
+    postings = _build_postings(job.pay.total.currency_code, legs)
+    postings.tax_basis_points = tax_basis_points
+    return postings
 
 
 def _sum_taxed_lines(charges: Iterable[pb.PriceLine]) -> int:

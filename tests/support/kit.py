@@ -140,7 +140,11 @@ class MarketHarness:
                 market.apply([event])
                 if event in events:
                     job = queries.jobs(market).get(job_id) or get_changed_past_job(event) or job
-        return job and commands.PastJob(job=job, events=tuple(reversed(events)))
+        if job is None:
+            return None
+
+        policies = {event.policy_set.policy.version: event.policy_set.policy for event in self.log}
+        return commands.PastJob(job=job, events=tuple(reversed(events)), policy=policies.get(job.policy_version))
 
     def wait(self, seconds: float) -> list[pb.Event]:
         """Let time pass, and do everything that falls due."""

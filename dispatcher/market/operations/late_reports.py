@@ -93,7 +93,8 @@ def accept_reports(state: MarketState, work: pb.InterruptedJob, request: pb.Inte
     record = Record.read(job, history)
     for report in work.waiting:
         record.add_late(report)
-    new_job, parts, pays = derive_job(state, job, record, work, history, context.now_us)
+    priced_state = state.with_policy_of(job, context.past.policy if context.past else None)
+    new_job, parts, pays = derive_job(priced_state, job, record, work, history, context.now_us)
 
     expenses = list_waiting_expenses(work)
     new_job.expenses.extend(expenses)

@@ -289,6 +289,17 @@ class MarketState:
             view.read_stops(job)
         return view
 
+    def with_policy_of(self, job: pb.Job, policy: pb.Policy | None) -> MarketState:
+        """Return a view of the state for pricing an ended job under its own ``policy``, if that is no longer kept."""
+        if policy is None or self.get_job_policy(job).version == policy.version:
+            return self
+
+        view = copy(self)
+        view.policy = policy
+        view.job_rules = build_job_rules(policy)
+        view.policy_history = replace(self.policy_history, earlier=[])
+        return view
+
     def visit(self, stop: StopKey | pb.PlanStop) -> Visit:
         """Return the visit for a plan stop. Raise KeyError if the stop is not on its job's route."""
         stop_id = stop.stop_id

@@ -61,6 +61,7 @@ class Telling:
     desk_after: int = 0
     accepts_each: bool = False
     is_heard_last: bool = False
+    changes_policy: bool = False
     order: list[int] = field(default_factory=list)
 
 
@@ -129,6 +130,13 @@ class Run(MarketHarness):
 
     def catch_up(self, telling: Telling) -> None:
         """Send Bo's reports. Once the job is no longer his, their order does not matter."""
+        if telling.changes_policy and self.state() in ("COMPLETED", "FAILED"):
+            changed = policy.load("plain")
+            changed.travel.CopyFrom(queries.policy(self.market).travel)
+            changed.employment.CopyFrom(queries.policy(self.market).employment)
+            changed.payments.taximeter = True
+            self.do(Command(pb.SetPolicyRequest(operator_id="olu", policy=changed)))
+
         unsent = self.unsent
         if self.job().courier_id != "bo":
             unsent = [report for _, report in sorted(zip([*telling.order, *range(99)], unsent, strict=False))]
@@ -245,6 +253,7 @@ def days(draw: st.DrawFn) -> tuple[Day, Telling]:
         desk_after=draw(st.integers(silent_from - 1, count)),
         accepts_each=draw(st.booleans()),
         is_heard_last=relay_after == count - 1 and is_served and draw(st.booleans()),
+        changes_policy=draw(st.booleans()),
         order=draw(st.permutations(range(8))),
     )
 
