@@ -597,6 +597,11 @@ def explain_rating(rating: pb.Rating, language: Language = ENGLISH) -> str:
 
 def explain_exclusion(rating: pb.Rating, language: Language) -> str:
     """Explain why a rating is excluded from the score."""
+    if rating.cause == pb.EXCLUSION_CAUSE_SAFETY_REPORT and rating.is_job_unfinished:
+        return language.gettext(
+            "The stars don't count because the job wasn't completed. The safety report counts only if a reviewer "
+            "confirms it."
+        )
     if rating.cause == pb.EXCLUSION_CAUSE_SAFETY_REPORT:
         return language.gettext("This rating won't count until someone has reviewed the safety report.")
     is_review = rating.cause == pb.EXCLUSION_CAUSE_REVIEW

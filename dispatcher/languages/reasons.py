@@ -151,6 +151,7 @@ SENTENCES = require_exhaustive(
         pb.REASON_CODE_OUTAGE: N_("the service was down for {duration} during the job"),
         pb.REASON_CODE_LATE_PREPARATION: N_("the courier waited {duration} at the pickup for the goods"),
         pb.REASON_CODE_LATE_ASSIGNMENT: N_("it took {duration} to find a courier"),
+        pb.REASON_CODE_JOB_UNFINISHED: N_("the job was not completed"),
         pb.REASON_CODE_NO_RULE_APPLIES: N_("the account no longer breaks any rules"),
     },
     get_enum_numbers(pb.ReasonCode),

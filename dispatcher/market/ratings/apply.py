@@ -35,7 +35,7 @@ def job_rated(state: MarketState, event: Event) -> None:
     else:
         book.exclude(rating.rated_id)
 
-    if rating.rater == pb.ACTOR_CLIENT:
+    if rating.rater == pb.ACTOR_CLIENT and not rating.is_job_unfinished:
         if rating.cause == pb.EXCLUSION_CAUSE_SAFETY_REPORT:
             record_conduct(state, rating.rated_id, safety_reports=1.0)
         else:

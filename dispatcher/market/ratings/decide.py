@@ -33,7 +33,7 @@ SAFETY_REPORT = pb.EXCLUSION_CAUSE_SAFETY_REPORT
 
 @decides(pb.RateJobRequest)
 def rate(state: MarketState, request: pb.RateJobRequest, context: Context) -> str:
-    """Rate a completed job. The rating is either hidden or released together with the other party's."""
+    """Rate a job that has ended. The rating is either hidden or released together with the other party's."""
     now_us = context.now_us
     rating = pb.Rating(
         job_id=request.job_id,
@@ -48,8 +48,9 @@ def rate(state: MarketState, request: pb.RateJobRequest, context: Context) -> st
     by_client = rating.rater == CLIENT
     if rating.rater_id != (job.client_id if by_client else job.courier_id):
         raise NotYours("NOT_YOUR_JOB", "only the client and the courier of a job can rate it", job_id=job.job_id)
-    if job.state != lifecycle.COMPLETED:
-        raise WrongState("JOB_STATE", "only a completed job can be rated", job_id=job.job_id)
+    if not _can_be_rated(job):
+        text = "a job can be rated once it is completed, or has ended after the courier reached the pickup"
+        raise WrongState("JOB_STATE", text, job_id=job.job_id)
 
     hidden = state.ratings.find_hidden(job.job_id)
     released = _find_released(state, job.job_id, context.past)
@@ -64,10 +65,14 @@ def rate(state: MarketState, request: pb.RateJobRequest, context: Context) -> st
     set_time(rating.rate_time, now_us)
     _correct_stars(state, state.ratings.get_book_by_rater(rating.rater), rating)
 
+    rating.is_job_unfinished = job.state != lifecycle.COMPLETED
     finding = _find_exclusion(state, job, rating)
-    if finding is not None:
+    if finding is not None and (finding.cause is Cause.SAFETY_REPORT or not rating.is_job_unfinished):
         rating.cause = parse_enum_value(pb.ExclusionCause, finding.cause.name)
         rating.why.CopyFrom(_build_reason(finding))
+    elif rating.is_job_unfinished:
+        rating.cause = pb.EXCLUSION_CAUSE_OTHER
+        rating.why.code = pb.REASON_CODE_JOB_UNFINISHED
 
     if hidden is None and not released and rating.cause != SAFETY_REPORT:
         body = context.add().rating_hidden
@@ -92,6 +97,12 @@ def rate(state: MarketState, request: pb.RateJobRequest, context: Context) -> st
         )
         open_review(state, context, now_us, review)
     return job.job_id
+
+
+def _can_be_rated(job: pb.Job) -> bool:
+    pickup = job.stops[FIRST]
+    has_reached_pickup = pickup.HasField("arrive_time") or pickup.state == pb.STOP_STATE_SERVED
+    return job.state == lifecycle.COMPLETED or (job.state in lifecycle.TERMINAL and has_reached_pickup)
 
 
 def release_ratings(state: MarketState, job_ids: Sequence[str], drafts: Drafts) -> None:

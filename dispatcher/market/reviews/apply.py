@@ -5,6 +5,7 @@ from __future__ import annotations
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import timestamp_us
 from dispatcher.ledger.journal import EXPENSE
+from dispatcher.market.shared.conduct import record_conduct
 from dispatcher.market.shared.review_procedure import count_needed_opinions
 from dispatcher.market.state.market import MarketState
 from gig.v1 import pb
@@ -61,8 +62,13 @@ def review_opinion_given(state: MarketState, event: Event) -> None:
 
 
 def review_decided(state: MarketState, event: Event) -> None:
-    del state.reviews.open[event.review_decided.review.review_id]
-    state.reviews.parties.pop(event.review_decided.review.review_id, None)
+    review = event.review_decided.review
+    del state.reviews.open[review.review_id]
+    state.reviews.parties.pop(review.review_id, None)
+
+    is_confirmed = review.kind == pb.REVIEW_KIND_RATING and review.outcome == pb.REVIEW_OUTCOME_UPHELD
+    if is_confirmed and review.rating.is_job_unfinished and review.rating.rater == pb.ACTOR_CLIENT:
+        record_conduct(state, review.subject_id, safety_reports=1.0)
 
     new_job = event.review_decided.job
     if new_job.job_id in state.jobs:

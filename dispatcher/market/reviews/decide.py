@@ -31,6 +31,7 @@ UPHELD = pb.REVIEW_OUTCOME_UPHELD
 OVERTURNED = pb.REVIEW_OUTCOME_OVERTURNED
 GOOD = pb.STANDING_LEVEL_GOOD
 UNSPECIFIED = pb.STANDING_LEVEL_UNSPECIFIED
+SCORE_TOLERANCE = 1e-9  # floating-point error, in stars
 # Levels that a reviewer can set after upholding a concern about an account.
 SANCTIONS = (
     pb.STANDING_LEVEL_WATCH,
@@ -270,27 +271,30 @@ def _draft_consequences(
         )
         set_deciders(change, reviewer_ids)
         change_standing_by_human(state, change, now_us, drafts)
-    elif review.HasField("rating") and is_overturned:
+    elif review.HasField("rating") and is_overturned and not review.rating.is_job_unfinished:
         _revise_rating(state, review, reviewer_ids, now_us, drafts)
 
 
 def _revise_rating(state: MarketState, review: pb.Review, reviewer_ids: list[str], now_us: int, drafts: Drafts) -> None:
-    """Exclude a rating that currently counts, or reinstate an excluded one."""
-    counts_now = review.rating.cause == pb.EXCLUSION_CAUSE_UNSPECIFIED
-    event = drafts.add(
-        rating_revised=pb.RatingRevised(rating=review.rating, review_id=review.review_id, reason=review.answer)
-    )
-    set_deciders(event.rating_revised, reviewer_ids)
-
-    rating = event.rating_revised.rating
+    """Exclude a rating that counts, or reinstate an excluded one, unless that would lower an appellant's score."""
+    rating = review.rating
+    counts_now = rating.cause == pb.EXCLUSION_CAUSE_UNSPECIFIED
     book = state.ratings.get_book_by_rater(rating.rater)
     rules = state.parameters.score_rules
     now_s = now_us / SECOND
     rated_at_s = released_us(rating) / SECOND
 
-    rating.score_before = book.score(rating.rated_id, now_s, rules)
+    score_before = book.score(rating.rated_id, now_s, rules)
     sign = -1 if counts_now else 1
-    rating.score_after = book.score_after_change(rating.rated_id, rating.counted_stars, sign, rated_at_s, now_s, rules)
+    score_after = book.score_after_change(rating.rated_id, rating.counted_stars, sign, rated_at_s, now_s, rules)
+    if review.kind == pb.REVIEW_KIND_CONTEST and score_after < score_before - SCORE_TOLERANCE:
+        return
+
+    event = drafts.add(rating_revised=pb.RatingRevised(rating=rating, review_id=review.review_id, reason=review.answer))
+    set_deciders(event.rating_revised, reviewer_ids)
+    rating = event.rating_revised.rating
+    rating.score_before = score_before
+    rating.score_after = score_after
 
     if counts_now:
         rating.cause = pb.EXCLUSION_CAUSE_REVIEW

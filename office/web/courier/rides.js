@@ -135,7 +135,7 @@ function askForRating(ride) {
     await updateRide(jobId, { isRated: true });
     dialog.close();
     toast(gettext("Thank you for your rating."));
-  });
+  }, state.policy.safetyTag);
   const dialog = openDialog(gettext("Rate the rider"), form, "narrow");
 }
 

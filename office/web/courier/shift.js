@@ -19,6 +19,7 @@ import { epoch, localDate, seconds, timestamp, useTimeZone } from "/assets/share
 import { gettext } from "/assets/shared/language.js";
 import { market, minorUnits } from "/assets/shared/money.js";
 import { jobNumber } from "/assets/shared/names.js";
+import { findSafetyTag } from "/assets/shared/ride.js";
 import {
   cashAt,
   hasGoodsAboard,
@@ -483,6 +484,7 @@ async function readPolicy() {
     expenses,
     hasOnlyRides: fares.every(isRide),
     hasRatings: Boolean(ratings),
+    safetyTag: findSafetyTag(ratings),
     hasNoShows: Boolean(jobs.noShowAfter),
     hasTaximeter: Boolean(payments?.taximeter),
   };

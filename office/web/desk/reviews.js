@@ -22,6 +22,10 @@ const HOLDS = [
   ["OVERTURNED", gettext("Release the payment")],
   ["UPHELD", gettext("Deny the payment")],
 ];
+const SAFETY_REPORTS = [
+  ["UPHELD", gettext("Confirm the safety report")],
+  ["OVERTURNED", gettext("Dismiss the safety report")],
+];
 const STANDINGS = [
   ["OVERTURNED GOOD", gettext("The account is in good standing")],
   ["UPHELD WATCH", gettext("Monitor the account")],
@@ -175,6 +179,7 @@ export async function showReview(target) {
 
 function resultsOf(review) {
   if (review.kind === "REVIEW_KIND_STANDING") return STANDINGS;
+  if (review.kind === "REVIEW_KIND_RATING" && review.rating?.isJobUnfinished) return SAFETY_REPORTS;
   return isHold(review) ? HOLDS : RESULTS;
 }
 

@@ -7,7 +7,7 @@ import { attempting, button, el, errorLine, field, openDialog, toast } from "/as
 import { epoch, seconds } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { amountAttributes, market, minorUnitsOf } from "/assets/shared/money.js";
-import { ratingForm } from "/assets/shared/ride.js";
+import { findSafetyTag, ratingForm } from "/assets/shared/ride.js";
 import { write } from "/assets/shared/writes.js";
 
 const LATEST_DECISIONS = 100;
@@ -41,15 +41,18 @@ function openTip({ jobId, clientId }, done) {
   const dialog = openDialog(gettext("Add a tip"), form, "narrow");
 }
 
-/** @param {api.Job} ride */
-function openRating({ jobId, clientId }) {
+/**
+ * @param {api.Job} ride
+ * @param {api.Policy} policy
+ */
+function openRating({ jobId, clientId }, policy) {
   const form = ratingForm(async (rating) => {
     /** @type {Partial<api.RateJobRequest>} */
     const request = { jobId, rater: "ACTOR_CLIENT", raterId: clientId, ...rating };
     await write("RatingService/RateJob", request, form).catch(refuse);
     dialog.close();
     toast(gettext("Thank you for your rating."));
-  });
+  }, findSafetyTag(policy.ratings));
   const dialog = openDialog(gettext("Rate the ride"), form, "narrow");
 }
 
@@ -82,12 +85,18 @@ async function openContest({ jobId, clientId, priceDecisionId, change }) {
  * @param {api.Policy} policy
  */
 export function afterRideButtons(ride, policy, error, done) {
-  const isWithin = (window) =>
-    ride.state === "JOB_STATE_COMPLETED" && market.time < epoch(ride.endReportTime ?? ride.endTime) + seconds(window);
+  const isCompleted = ride.state === "JOB_STATE_COMPLETED";
+  const [pickup] = ride.stops;
+  const canRate = isCompleted || pickup.arriveTime || pickup.state === "STOP_STATE_SERVED";
+  const isWithin = (window) => market.time < epoch(ride.endReportTime ?? ride.endTime) + seconds(window);
   const contest = attempting(error, () => openContest(ride));
   return [
-    isWithin(policy.jobs.tipWindow) && button(gettext("Add a tip"), () => openTip(ride, done), { icon: "cash" }),
-    isWithin(policy.ratings?.window) && button(gettext("Rate the ride"), () => openRating(ride), { icon: "star" }),
+    isCompleted &&
+      isWithin(policy.jobs.tipWindow) &&
+      button(gettext("Add a tip"), () => openTip(ride, done), { icon: "cash" }),
+    canRate &&
+      isWithin(policy.ratings?.window) &&
+      button(gettext("Rate the ride"), () => openRating(ride, policy), { icon: "star" }),
     ride.money?.fareMinorUnits && button(gettext("Appeal the fare"), contest),
   ].filter(Boolean);
 }

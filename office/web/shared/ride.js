@@ -71,16 +71,26 @@ export function billOf({ state, fare, expenses = [], money: totals = {} }) {
 }
 
 /**
- * Create the rating form. The comment field and the submit button appear once a star rating is selected.
- * @param {(rating: { stars: number, comment: string }) => Promise<unknown>} send
+ * Return the tag that turns a rating into a safety report, if the policy has one.
+ * @param {api.Policy["ratings"]} [ratings]
  */
-export function ratingForm(send) {
+export const findSafetyTag = (ratings) =>
+  ratings?.exclusions?.tags?.find(({ cause }) => cause === "EXCLUSION_CAUSE_SAFETY_REPORT")?.tag;
+
+/**
+ * Create the rating form. The comment field and the submit button appear once a star rating is selected.
+ * @param {(rating: { stars: number, comment: string, tags?: string[] }) => Promise<unknown>} send
+ * @param {string} [safetyTag] Without it, the form does not offer a safety report.
+ */
+export function ratingForm(send, safetyTag) {
+  const unsafe = el("input", { type: "checkbox" });
   const comment = el("textarea", { rows: 2, maxlength: 1000 });
   const error = errorLine();
   const rest = el(
     "div",
     { class: "stack", hidden: true },
     field(gettext("Comment (optional)"), comment),
+    safetyTag && el("label", { class: "check" }, unsafe, gettext("Report a safety problem to a reviewer")),
     error,
     el("button", { class: "primary large" }, gettext("Send rating")),
   );
@@ -95,7 +105,11 @@ export function ratingForm(send) {
   };
   return el(
     "form",
-    { onsubmit: attempting(error, () => send({ stars, comment: comment.value })) },
+    {
+      onsubmit: attempting(error, () =>
+        send({ stars, comment: comment.value, ...(unsafe.checked && { tags: [safetyTag] }) }),
+      ),
+    },
     el(
       "fieldset",
       {},

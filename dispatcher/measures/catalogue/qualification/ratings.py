@@ -35,16 +35,20 @@ class Ratings:
     Attributes:
         given: All ratings, by rater and stars, such as "client/5".
         excluded: Ratings that don't count towards a score, by exclusion cause.
+        unfinished: Ratings of jobs that were not completed, by rater.
     """
 
     given: Counter[str] = field(default_factory=Counter)
     excluded: Counter[str] = field(default_factory=Counter)
+    unfinished: Counter[str] = field(default_factory=Counter)
 
     @on("job_rated")
     def add(self, body: pb.JobRated, _records: Records) -> None:
         rating = body.rating
         rater = "client" if rating.rater == pb.ACTOR_CLIENT else "courier"
         self.given[f"{rater}/{rating.stars}"] += 1
+        if rating.is_job_unfinished:
+            self.unfinished[rater] += 1
         if rating.cause:
             self.excluded[CAUSES[rating.cause]] += 1
 
@@ -79,7 +83,7 @@ def _read_courier_ratings(courier: CourierRecord, _records: Records) -> Values:
         "received": "received",
         "score": Part("score", Unit.STARS),
     },
-    formula="number of ratings from each side; that number divided by completed jobs",
+    formula="number of ratings from each side; those for completed jobs divided by completed jobs",
     source="Casilli, Qualifier, monétiser, automatiser (2017)",
     accumulator=Ratings,
     metrics=(
@@ -104,7 +108,7 @@ def ratings_given(reading: Reading) -> Value:
     for side in SIDES:
         count = sum(reading[Ratings].count_by_stars(side))
         values[side] = count
-        values[f"{side} share"] = ratio(count, completed_jobs)
+        values[f"{side} share"] = ratio(count - reading[Ratings].unfinished[side], completed_jobs)
     return values
 
 
