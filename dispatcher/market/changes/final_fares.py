@@ -82,6 +82,11 @@ def _check_request(state: MarketState, job: pb.Job, request: pb.RepriceRideReque
         check_taximeter(state, job)
 
 
+def is_metered(state: MarketState, job: pb.Job) -> bool:
+    """Return whether a taximeter sets the job's final fare."""
+    return job.kind == pb.JOB_KIND_RIDE and not job.has_agreed_fare and state.get_job_policy(job).payments.taximeter
+
+
 def check_taximeter(state: MarketState, job: pb.Job) -> None:
     """Raise WrongState if the job has an agreed price or was priced under a policy without taximeters."""
     if job.has_agreed_fare:

@@ -5,7 +5,7 @@ import { capital, epoch, minutes, placeName, shortTime, useTimeZone, vehicleName
 import { addMenu } from "/assets/shared/frame.js";
 import { gettext, language, ngettext } from "/assets/shared/language.js";
 import { StreetMap } from "/assets/shared/map.js";
-import { market } from "/assets/shared/money.js";
+import { market, moneyOf } from "/assets/shared/money.js";
 import { billOf, describeVehicle, ratingForm } from "/assets/shared/ride.js";
 
 const EVERY_MS = 5000;
@@ -202,6 +202,7 @@ function show(job) {
 
 function showFacts(job, words) {
   const facts = [];
+  if (job.cashDue) facts.push(fact("cash", moneyOf(job.cashDue), gettext("To pay in cash")));
   if (job.courier && job.expectedReadyTime) facts.push(fact("clock", readiness(job)));
   if (job.courier) facts.push(courierFact(job.courier, words));
   if (job.courier?.phone) facts.push(fact("phone", phoneLink(job.courier.phone), gettext("Call with any questions")));

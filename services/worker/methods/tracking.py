@@ -8,7 +8,7 @@ from google.protobuf.field_mask_pb2 import FieldMask
 
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
-from dispatcher.core.errors import DispatchError, NotFound
+from dispatcher.core.errors import DispatchError, NotFound, WrongState
 from dispatcher.core.ids import PSEUDONYM, build_link_secret, parse_link_job_id
 from dispatcher.core.money import get_currency_digits
 from dispatcher.core.times import DAY_US, known_end_us, set_time, timestamp, timestamp_us
@@ -17,7 +17,7 @@ from dispatcher.languages import ENGLISH, Language
 from dispatcher.languages.reasons import write_sentences
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.cash import compute_fare_paid
+from dispatcher.market.job_model.cash import compute_due_at, compute_fare_paid
 from dispatcher.market.job_model.stops import (
     FIRST,
     LAST,
@@ -79,6 +79,11 @@ class Tracker:
         if job is None or not _is_trackable(job, runtime.clock.now()):
             raise _not_found_error()
 
+        # A link cannot report a safety problem, so it must not use up the client's rating of an unfinished job.
+        is_completed = job.state == lifecycle.COMPLETED
+        if request.stars and not is_completed:
+            raise WrongState("JOB_STATE", "only a completed job can be rated from its tracking link")
+
         rating = pb.RateJobRequest(
             job_id=job_id,
             rater=pb.ACTOR_CLIENT,
@@ -90,7 +95,7 @@ class Tracker:
 
         def view(market: Market) -> pb.Tracking:
             tracking = self._build_tracking(market, queries.jobs(market).get(job_id) or job)
-            tracking.can_rate = _is_accepted(market, command, runtime.clock.now())
+            tracking.can_rate = is_completed and _is_accepted(market, command, runtime.clock.now())
             write_sentences(tracking, language)
             return tracking
 
@@ -133,6 +138,13 @@ class Tracker:
             return tracking
 
         tracking.dropoff_code = queries.stop_code(market, job, stop)
+        cash_due = compute_due_at(job, stop)
+        if cash_due and not queries.is_metered(market, job):
+            code = job.fare.total.currency_code
+            tracking.cash_due.CopyFrom(
+                pb.Money(minor_units=cash_due, currency_code=code, digits=get_currency_digits(code))
+            )
+
         if job.kept.keeper:
             tracking.is_kept = True
             return tracking

@@ -364,3 +364,14 @@ async def test_a_delivery_that_can_be_bundled_keeps_its_estimate(delivery) -> No
     await delivery.place()
     await delivery.place("second")
     assert (await delivery.track("second")).HasField("expected_time")
+
+
+async def test_the_link_shows_the_cash_due_at_its_own_stop_until_the_drop_off(delivery) -> None:
+    await delivery.place(collect_minor_units=2350)
+    due = (await delivery.track()).cash_due
+    assert (due.minor_units, due.digits) == (2350, 2)
+
+    await delivery.pick_up()
+    assert (await delivery.track()).cash_due == due
+    await delivery.step(pb.PROGRESS_STEP_COMPLETED)
+    assert not (await delivery.track()).HasField("cash_due")
