@@ -12,6 +12,7 @@ from dispatcher.core.messages import value_name
 from dispatcher.core.times import SECOND, duration_us, timestamp, timestamp_us
 from dispatcher.explain import sentences
 from dispatcher.explain.index import DecisionKey, find_decisions
+from dispatcher.explain.reviews import explain_review
 from dispatcher.languages import ENGLISH, Language
 from dispatcher.languages.quantities import describe_trip_estimate
 from dispatcher.languages.reasons import format_record_reason, write_sentence, write_sentences
@@ -38,7 +39,7 @@ CONTESTABLE = require_exhaustive(
     ),
     get_enum_numbers(pb.DecisionKind),
     "kinds of decisions that a person can contest",
-    without={pb.DECISION_KIND_CONTEST},
+    without={pb.DECISION_KIND_CONTEST, pb.DECISION_KIND_REVIEW},
 )
 
 
@@ -331,7 +332,7 @@ def _explain_standing(decision: pb.Decision, _key: DecisionKey, body: pb.Standin
     decision.sentence = sentences.explain_standing(change, language)
 
 
-def _explain_contest_reply(
+def _explain_review_outcome(
     decision: pb.Decision, _key: DecisionKey, body: pb.ReviewDecided, language: Language
 ) -> None:
     review = body.review
@@ -346,7 +347,7 @@ def _explain_contest_reply(
     time_spent_us = sum(duration_us(opinion.time_spent) for opinion in review.opinions)
     _add_input(decision, "opinions", len(review.opinions), "opinions")
     _add_input(decision, "time_spent", time_spent_us / SECOND, "s")
-    decision.sentence = sentences.explain_contest_reply(review, language)
+    decision.sentence = explain_review(review, language)
 
 
 def _explain_flag(decision: pb.Decision, _key: DecisionKey, body: pb.ProgressFlagged, language: Language) -> None:
@@ -467,7 +468,7 @@ _EXPLAINERS: dict[str, Callable[[pb.Decision, DecisionKey, Any, Language], None]
         "job_rated": _explain_rating,
         "rating_revised": _explain_revised_rating,
         "standing_changed": _explain_standing,
-        "review_decided": _explain_contest_reply,
+        "review_decided": _explain_review_outcome,
         "progress_flagged": _explain_flag,
         "operator_acted": _explain_intervention,
         "change_quoted": _explain_quoted_change,

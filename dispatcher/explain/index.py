@@ -129,6 +129,8 @@ def _find_in_standing_change(body: pb.StandingChanged) -> Iterator[DecisionKey]:
 def _find_in_contest(body: pb.ReviewDecided) -> Iterator[DecisionKey]:
     if body.review.kind == pb.REVIEW_KIND_CONTEST:
         yield DecisionKey(body.review.subject_id, body.decision_id, CONTEST, body.review.job_id)
+    elif body.decision_id:
+        yield DecisionKey(body.review.subject_id, body.decision_id, pb.DECISION_KIND_REVIEW, body.review.job_id)
 
 
 def _find_in_flag(body: pb.ProgressFlagged) -> Iterator[DecisionKey]:

@@ -63,6 +63,8 @@ def redact_decision_for_person(decision: pb.Decision) -> pb.Decision:
     """Redact other people's IDs and addresses from a decision so that it can be shown to the person it affects."""
     if decision.HasField("rating"):
         decision.rating.ClearField("rater_id")
+    if decision.review.HasField("rating"):
+        decision.review.rating.ClearField("rater_id")
     if decision.HasField("offer"):
         decision.offer.CopyFrom(copy_offer_for_courier(decision.offer))
         redact_closed_offer(decision.offer)

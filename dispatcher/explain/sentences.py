@@ -287,7 +287,7 @@ def explain_surge(job_surge: pb.JobSurge, fare: pb.Price, language: Language = E
     return join_sentences(change, _label_reason(f"{origin}.", language))
 
 
-def _quote(text: str, language: Language) -> str:
+def quote(text: str, language: Language) -> str:
     """Wrap user-written text in quotation marks. If it follows a colon, the web pages render it as a quotation."""
     return language.gettext("“{text}”", text=text)
 
@@ -588,8 +588,8 @@ def explain_rating(rating: pb.Rating, language: Language = ENGLISH) -> str:
     else:
         message = N_("It counts as {stars} because this person usually rates {leniency} stars lower than others do.")
 
-    stars = _format_stars(rating.counted_stars, language)
-    leniency = _format_stars(abs(rating.leniency), language)
+    stars = format_stars(rating.counted_stars, language)
+    leniency = format_stars(abs(rating.leniency), language)
     return join_sentences(
         start, language.gettext(message, stars=stars, leniency=leniency), _describe_score_change(rating, language)
     )
@@ -605,17 +605,17 @@ def explain_exclusion(rating: pb.Rating, language: Language) -> str:
     if rating.cause == pb.EXCLUSION_CAUSE_SAFETY_REPORT:
         return language.gettext("This rating won't count until someone has reviewed the safety report.")
     is_review = rating.cause == pb.EXCLUSION_CAUSE_REVIEW
-    reason = _quote(rating.excluded_because, language) if is_review else format_record_reason(rating, language)
+    reason = quote(rating.excluded_because, language) if is_review else format_record_reason(rating, language)
     return language.gettext("This rating doesn't count: {reason}.", reason=reason)
 
 
-def _format_stars(stars: float, language: Language) -> str:
+def format_stars(stars: float, language: Language) -> str:
     return quantities.format_number(stars, language, ".2f")
 
 
 def _describe_score_change(rating: pb.Rating, language: Language = ENGLISH) -> str:
-    before = _format_stars(rating.score_before, language)
-    after = _format_stars(rating.score_after, language)
+    before = format_stars(rating.score_before, language)
+    after = format_stars(rating.score_after, language)
     return language.gettext("Your score went from {before} to {after}.", before=before, after=after)
 
 
@@ -626,7 +626,7 @@ def explain_revised_rating(body: pb.RatingRevised, language: Language = ENGLISH,
     else:
         message = N_("{person} decided that the rating for job {job} no longer counts: {reason}.")
 
-    reason = _quote(body.reason, language)
+    reason = quote(body.reason, language)
     verdict = language.gettext(message, person=body.decided_by, job=body.rating.job_id, reason=reason)
     return join_sentences(verdict, _describe_score_change(body.rating, language))
 
@@ -651,20 +651,10 @@ def explain_standing(change: pb.StandingChange | None, language: Language = ENGL
 
     if change.decided_by:
         message = N_("Decided by {person}, who wrote: {reason}")
-        reason = _quote(change.reason, language)
+        reason = quote(change.reason, language)
         return join_sentences(start, language.gettext(message, person=change.decided_by, reason=reason))
 
     return join_sentences(start, _label_reason(f"{format_record_reason(change, language)}.", language))
-
-
-def explain_contest_reply(review: pb.Review, language: Language = ENGLISH) -> str:
-    """Return the reviewer's reply to a contested decision."""
-    answer = _quote(review.answer, language)
-    if review.outcome == pb.REVIEW_OUTCOME_UPHELD:
-        return language.gettext("The decision stands. The reviewer wrote: {answer}", answer=answer)
-    return language.gettext(
-        "Your appeal was successful and the decision was reversed. The reviewer wrote: {answer}", answer=answer
-    )
 
 
 # --- Job changes requested by a client

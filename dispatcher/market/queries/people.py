@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping
 
 import numpy as np
 
+from dispatcher.core.commands import PastJob
 from dispatcher.core.errors import NotFound
 from dispatcher.core.messages import copy_message
 from dispatcher.core.roles import Role
@@ -19,6 +20,7 @@ from dispatcher.market.job_model.stops import PICKUP
 from dispatcher.market.people import devices as access
 from dispatcher.market.people import personal_data, revocations
 from dispatcher.market.people.profiles import get_profile
+from dispatcher.market.reviews.outcomes import list_options
 from dispatcher.market.shared.client_limits import find_limits_holder, get_client_limits, open_job_count
 from dispatcher.market.state import couriers as courier_state
 from dispatcher.market.state.positions import PositionDelta
@@ -198,6 +200,12 @@ def hidden_ratings_by(market: Market, rater_id: str) -> list[pb.Rating]:
 def score_rules(market: Market) -> ScoreRules:
     """Return the policy's rules for turning ratings into scores."""
     return market.state.parameters.score_rules
+
+
+def review_options(market: Market, review: pb.Review, past: PastJob | None, now_us: int) -> list[pb.ReviewOption]:
+    """Return the ways to decide a review, or none if it has been decided."""
+    open_review = market.state.reviews.open.get(review.review_id)
+    return [] if open_review is None else list_options(market.state, open_review, past, now_us)
 
 
 def reviews(market: Market) -> Mapping[str, pb.Review]:

@@ -1,43 +1,24 @@
-"""Handle reviewer commands to claim and decide a review, and put the outcome into effect."""
+"""Handle reviewer commands to claim and decide a review."""
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection
 
-from dispatcher.core import commands, money
+from dispatcher.core import money
 from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
-from dispatcher.core.ids import set_deciders
-from dispatcher.core.messages import copy_message
 from dispatcher.core.reasons import Value, build_reason
-from dispatcher.core.times import SECOND, duration, duration_us, released_us, timestamp, timestamp_us
+from dispatcher.core.times import duration, duration_us, timestamp, timestamp_us
 from dispatcher.ledger import journal
-from dispatcher.market.payments.holds import fill_release
-from dispatcher.market.ratings.standing import change_standing_by_human
+from dispatcher.market.reviews.outcomes import GOOD, OVERTURNED, SANCTIONS, UNSPECIFIED, UPHELD, end_review
 from dispatcher.market.shared.review_procedure import (
     count_needed_opinions,
     find_involved_jobs,
     find_involved_people,
-    holds_money,
     is_party,
 )
-from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
-from dispatcher.market.state.standing import level_to_proto
 from gig.v1 import pb
-
-UPHELD = pb.REVIEW_OUTCOME_UPHELD
-OVERTURNED = pb.REVIEW_OUTCOME_OVERTURNED
-GOOD = pb.STANDING_LEVEL_GOOD
-UNSPECIFIED = pb.STANDING_LEVEL_UNSPECIFIED
-SCORE_TOLERANCE = 1e-9  # floating-point error, in stars
-# Levels that a reviewer can set after upholding a concern about an account.
-SANCTIONS = (
-    pb.STANDING_LEVEL_WATCH,
-    pb.STANDING_LEVEL_RESTRICTED,
-    pb.STANDING_LEVEL_ENDED,
-)
 
 
 @decides(pb.ClaimReviewRequest)
@@ -113,7 +94,7 @@ def decide(state: MarketState, request: pb.DecideReviewRequest, context: Context
 
     opinions = [*review.opinions, opinion]
     if len(opinions) >= count_needed_opinions(review.opinions_needed, opinions):
-        _end_review(state, review, opinions, context.past, now_us, context)
+        end_review(state, review, opinions, context.past, now_us, context)
     return str(review.review_id)
 
 
@@ -196,110 +177,3 @@ def _choose_level(review: pb.Review, request: pb.DecideReviewRequest) -> pb.Stan
     if review.kind != pb.REVIEW_KIND_STANDING:
         return UNSPECIFIED
     return request.level if request.outcome == UPHELD else GOOD
-
-
-def _end_review(
-    state: MarketState,
-    review: pb.Review,
-    opinions: list[pb.ReviewOpinion],
-    past: commands.PastJob | None,
-    now_us: int,
-    drafts: Drafts,
-) -> None:
-    """Close a review with the majority outcome, breaking ties in favour of the more lenient one."""
-    votes = Counter((opinion.outcome, opinion.level) for opinion in opinions)
-    # Most votes first, then the lowest level, then OVERTURNED before UPHELD.
-    outcome, level = min(votes, key=lambda vote: (-votes[vote], vote[1], -vote[0]))
-    majority = [opinion for opinion in opinions if (opinion.outcome, opinion.level) == (outcome, level)]
-
-    decided_review = copy_message(review)
-    del decided_review.opinions[:]
-    decided_review.opinions.extend(opinions)
-    decided_review.opinions_needed = len(opinions)
-    decided_review.claimed_by = ""
-    decided_review.ClearField("claim_time")
-    decided_review.ClearField("claim_expire_time")
-
-    decided_review.outcome = outcome
-    decided_review.answer = majority[0].reason
-    decided_review.decide_time.CopyFrom(timestamp(now_us))
-    decided_review.compensation_minor_units = max(opinion.compensation_minor_units for opinion in majority)
-
-    reviewer_ids = [opinion.reviewer_id for opinion in majority]
-    event = drafts.add(
-        review_decided=pb.ReviewDecided(review=decided_review, postings=_build_compensation(state, decided_review))
-    )
-    if holds_money(decided_review):
-        fill_release(state, event, past)
-    if decided_review.kind == pb.REVIEW_KIND_CONTEST:
-        event.review_decided.decision_id = drafts.new_id("contest", event)
-
-    _draft_consequences(state, decided_review, level, reviewer_ids, now_us, drafts)
-
-
-def _build_compensation(state: MarketState, review: pb.Review) -> pb.Postings | None:
-    account = journal.COURIER if review.subject_id in state.courier_index else journal.CLIENT
-    why = build_reason(pb.REASON_CODE_REVIEW_COMPENSATION, Value(name=review.review_id))
-    return journal.build_adjustment_postings(
-        account, review.subject_id, state.policy.currency_code, review.compensation_minor_units, why
-    )
-
-
-def _draft_consequences(
-    state: MarketState,
-    review: pb.Review,
-    level: pb.StandingLevel.ValueType,
-    reviewer_ids: list[str],
-    now_us: int,
-    drafts: Drafts,
-) -> None:
-    """Draft the consequences of a decided review: a change in standing, or in whether a rating counts."""
-    account = state.standing.account(review.subject_id)
-    is_overturned = review.outcome == OVERTURNED
-    # Only the latest decision about the account can be undone.
-    if review.kind == pb.REVIEW_KIND_CONTEST and review.decision_id == account.decision_id and is_overturned:
-        level = GOOD
-
-    if level != UNSPECIFIED:
-        change = pb.StandingChange(
-            person_id=review.subject_id,
-            before=level_to_proto(account.level),
-            after=level,
-            reason=review.answer,
-            review_id=review.review_id,
-            policy_version=state.policy.version,
-        )
-        set_deciders(change, reviewer_ids)
-        change_standing_by_human(state, change, now_us, drafts)
-    elif review.HasField("rating") and is_overturned and not review.rating.is_job_unfinished:
-        _revise_rating(state, review, reviewer_ids, now_us, drafts)
-
-
-def _revise_rating(state: MarketState, review: pb.Review, reviewer_ids: list[str], now_us: int, drafts: Drafts) -> None:
-    """Exclude a rating that counts, or reinstate an excluded one, unless that would lower an appellant's score."""
-    rating = review.rating
-    counts_now = rating.cause == pb.EXCLUSION_CAUSE_UNSPECIFIED
-    book = state.ratings.get_book_by_rater(rating.rater)
-    rules = state.parameters.score_rules
-    now_s = now_us / SECOND
-    rated_at_s = released_us(rating) / SECOND
-
-    score_before = book.score(rating.rated_id, now_s, rules)
-    sign = -1 if counts_now else 1
-    score_after = book.score_after_change(rating.rated_id, rating.counted_stars, sign, rated_at_s, now_s, rules)
-    if review.kind == pb.REVIEW_KIND_CONTEST and score_after < score_before - SCORE_TOLERANCE:
-        return
-
-    event = drafts.add(rating_revised=pb.RatingRevised(rating=rating, review_id=review.review_id, reason=review.answer))
-    set_deciders(event.rating_revised, reviewer_ids)
-    rating = event.rating_revised.rating
-    rating.score_before = score_before
-    rating.score_after = score_after
-
-    if counts_now:
-        rating.cause = pb.EXCLUSION_CAUSE_REVIEW
-        rating.excluded_because = review.answer
-    else:
-        for name in ("cause", "excluded_because", "why"):
-            rating.ClearField(name)
-    rating.decision_id = drafts.new_id("rating", event)

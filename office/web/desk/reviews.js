@@ -13,25 +13,6 @@ import { viewerId } from "/assets/shared/session.js";
 import { write } from "/assets/shared/writes.js";
 
 const SHOWN = 50;
-// The possible results, as [outcome and standing level, label]. Only an account review sets a standing.
-const RESULTS = [
-  ["UPHELD", gettext("Uphold the decision")],
-  ["OVERTURNED", gettext("Reverse the decision")],
-];
-const HOLDS = [
-  ["OVERTURNED", gettext("Release the payment")],
-  ["UPHELD", gettext("Deny the payment")],
-];
-const SAFETY_REPORTS = [
-  ["UPHELD", gettext("Confirm the safety report")],
-  ["OVERTURNED", gettext("Dismiss the safety report")],
-];
-const STANDINGS = [
-  ["OVERTURNED GOOD", gettext("The account is in good standing")],
-  ["UPHELD WATCH", gettext("Monitor the account")],
-  ["UPHELD RESTRICTED", gettext("Restrict the account")],
-  ["UPHELD ENDED", gettext("Close the account")],
-];
 const KINDS = {
   REVIEW_KIND_STANDING: gettext("Account status"),
   REVIEW_KIND_CONTEST: gettext("Appeal"),
@@ -156,7 +137,7 @@ export async function showReview(target) {
       });
       claim.remove();
       problemLine.remove();
-      box.append(evidenceOf(claimed), decisionForm(claimed.review));
+      box.append(evidenceOf(claimed), decisionForm(claimed));
       box.querySelector("form select").focus();
     } catch (problem) {
       problemLine.textContent = problem.message;
@@ -177,32 +158,26 @@ export async function showReview(target) {
   );
 }
 
-function resultsOf(review) {
-  if (review.kind === "REVIEW_KIND_STANDING") return STANDINGS;
-  if (review.kind === "REVIEW_KIND_RATING" && review.rating?.isJobUnfinished) return SAFETY_REPORTS;
-  return isHold(review) ? HOLDS : RESULTS;
-}
-
-/** @param {api.Review} review */
-function decisionForm(review) {
+/** @param {api.ClaimReviewResponse} claimed */
+function decisionForm({ review, options }) {
   const aboutAccount = review.kind === "REVIEW_KIND_STANDING";
   // No result is preselected, so that the reviewer has to make a deliberate choice.
-  const options = [["", gettext("Choose a result")], ...resultsOf(review)];
+  const labels = [["", gettext("Choose a result")], ...options.map(({ sentence }, place) => [String(place), sentence])];
   const result = choice(
     {
       required: true,
       onchange: () => {
-        paid.hidden = aboutAccount || result.value !== "OVERTURNED";
+        paid.hidden = aboutAccount || options[result.value]?.outcome !== "REVIEW_OUTCOME_OVERTURNED";
       },
     },
-    options,
+    labels,
   );
   const reason = el("textarea", { rows: 4, minlength: 10, maxlength: 4000, required: true });
   const amount = el("input", amountAttributes());
   const paid = field(
     gettext("Compensation in {currency}", { currency: market.currency.code }),
     amount,
-    isHold(review)
+    review.heldPay
       ? gettext("Optional. Paid on top of the amount on hold.")
       : gettext("Optional. Covers any loss caused by the decision."),
   );
@@ -210,15 +185,15 @@ function decisionForm(review) {
   paid.hidden = true;
   const decide = async (event) => {
     event.preventDefault();
-    const [outcome, level] = result.value.split(" ");
+    const { outcome, level } = options[result.value];
     /** @type {Partial<api.DecideReviewRequest>} */
     const request = {
       reviewerId: viewerId(),
       reviewId: review.reviewId,
-      outcome: /** @type {api.DecideReviewRequest["outcome"]} */ (`REVIEW_OUTCOME_${outcome}`),
+      outcome,
       reason: reason.value,
     };
-    if (level) request.level = /** @type {api.DecideReviewRequest["level"]} */ (`STANDING_LEVEL_${level}`);
+    if (level) request.level = level;
     if (!paid.hidden && amount.value) request.compensationMinorUnits = minorUnitsOf(amount.value);
     try {
       const decided = (await write("OversightService/DecideReview", request, reason.form)).review;

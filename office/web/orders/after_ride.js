@@ -73,7 +73,7 @@ async function openContest({ jobId, clientId, priceDecisionId, change }) {
     decisionId: latest?.decisionId ?? changeId ?? priceDecisionId,
   });
   const content =
-    contested(decision.review) ??
+    contested(decision) ??
     contestForm(decision, clientId) ??
     el("p", {}, gettext("The deadline to appeal this fare has passed."));
   openDialog(gettext("Appeal the fare"), content, "narrow");

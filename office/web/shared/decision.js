@@ -1,9 +1,9 @@
 // The dialog that explains a decision: a summary sentence, the inputs, the alternatives and the rule.
 
 import { attempting, el, errorLine, factList, field, openDialog, table } from "/assets/shared/elements.js";
-import { capital, epoch, moment, number, seconds, span, when, words } from "/assets/shared/formats.js";
+import { capital, moment, number, seconds, span, when, words } from "/assets/shared/formats.js";
 import { gettext, translatedName } from "/assets/shared/language.js";
-import { currencyOf, market, money, moneyOf } from "/assets/shared/money.js";
+import { currencyOf, money, moneyOf } from "/assets/shared/money.js";
 import { jobNumber, nameInId, nameOf, PERSON_ID } from "/assets/shared/names.js";
 import { write } from "/assets/shared/writes.js";
 
@@ -123,21 +123,24 @@ function priced(label, price) {
   );
 }
 
-/** @param {api.Review} review */
-export function contested(review) {
-  if (!review) return null;
-  const answer = review.answer
-    ? [`${name(review.outcome, "REVIEW_OUTCOME_")}: `, el("q", {}, review.answer)]
-    : [gettext("waiting for a reviewer")];
-  return el("p", {}, el("strong", {}, gettext("Appeal:")), " ", ...answer);
-}
+/** @param {api.Decision} decision */
+export const contested = ({ reviewSentence }) =>
+  reviewSentence ? el("p", { class: "notice" }, ...withQuotations(reviewSentence)) : null;
 
 /**
  * Create the form for contesting a decision, or null if it can no longer be contested. ``done()`` runs on success.
  * @param {api.Decision} decision
  */
-export function contestForm({ decisionId, review, contestByTime }, personId, done = async () => {}) {
-  if (review || !contestByTime || epoch(contestByTime) < market.time) return null;
+export function contestForm({ decisionId, recourse, contestByTime }, personId, done = async () => {}) {
+  if (!recourse) return null;
+  const [question, action, deadline] =
+    recourse === "RECOURSE_APPEAL"
+      ? [
+          gettext("Why do you disagree? A person will review your appeal and reply in writing."),
+          gettext("Appeal this decision"),
+          gettext("You can do this until {time}.", { time: when(contestByTime) }),
+        ]
+      : [gettext("What happened? The reviewer will read this before deciding."), gettext("Give your side")];
   const statement = el("textarea", { rows: 3, maxlength: 2000, required: true });
   const problem = errorLine();
   const result = el("p", { id: "contested", role: "status" });
@@ -151,9 +154,9 @@ export function contestForm({ decisionId, review, contestByTime }, personId, don
   const form = el(
     "form",
     { id: "contest", onsubmit },
-    field(gettext("Why do you disagree? A person will review your appeal and reply in writing."), statement),
+    field(question, statement, deadline),
     problem,
-    el("button", {}, gettext("Appeal this decision")),
+    el("button", {}, action),
   );
   return el("div", {}, form, result);
 }
@@ -179,7 +182,7 @@ export function explained(decision) {
     inputs(decision.inputs, decision.termLabels),
     priced(gettext("Fare"), decision.fare),
     priced(gettext("Pay"), decision.pay),
-    contested(decision.review),
+    contested(decision),
   ].filter(Boolean);
 }
 

@@ -14,9 +14,11 @@ from dispatcher.core.time_zones import to_local_day
 from dispatcher.core.times import timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.notice import build_short_notice, describe_prices, find_changed_sentences
+from dispatcher.explain.reviews import describe_option
 from dispatcher.languages.reasons import write_sentences
 from dispatcher.log import lookups
 from dispatcher.market import Market, queries
+from dispatcher.market.shared.review_procedure import holds_money
 from dispatcher.market.shared.tariff_checks import describe_hidden_zone_prices
 from dispatcher.policy.defaults import with_defaults
 from dispatcher.policy.document import diff_policies
@@ -211,15 +213,20 @@ class OversightService:
         language = await load_language(call)
         write_sentences(review, language)
 
+        past = await runtime.fetch_past_job(review.job_id) if holds_money(review) and review.job_id else None
+        options = await runtime.read(lambda market: queries.review_options(market, review, past, runtime.clock.now()))
+        for option in options:
+            option.sentence = describe_option(review, option, language)
+
         decision = await lookups.get_decision(
             await runtime.wait_for_projections(), runtime.market_id, review.decision_id, review.subject_id
         )
         if decision is None:
-            return pb.ClaimReviewResponse(review=review)
+            return pb.ClaimReviewResponse(review=review, options=options)
 
         current = queries.policy(runtime.market)
         explanation = explain(decision.event, decision.decision_id, review.subject_id, current, language)
-        return pb.ClaimReviewResponse(review=review, decision=explanation)
+        return pb.ClaimReviewResponse(review=review, decision=explanation, options=options)
 
     async def decide_review(self, call: Call[pb.DecideReviewRequest]) -> pb.DecideReviewResponse:
         conflicts = await find_conflicts(self._runtime, call.request.reviewer_id, call.request.review_id)

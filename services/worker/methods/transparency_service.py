@@ -8,18 +8,19 @@ from collections.abc import AsyncIterator, Sequence
 
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
-from dispatcher.core.errors import InvalidField, NotFound
+from dispatcher.core.errors import DispatchError, InvalidField, NotFound
 from dispatcher.core.events import get_event_job_ids
 from dispatcher.core.money import get_currency_digits
 from dispatcher.core.roles import Role
 from dispatcher.core.time_zones import to_local_day
-from dispatcher.core.times import timestamp
+from dispatcher.core.times import timestamp, timestamp_us
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.guarantees import describe_earnings_comparison, describe_guarantees, describe_wage
 from dispatcher.explain.privacy import redact_decision_for_person
+from dispatcher.explain.reviews import explain_review
 from dispatcher.languages import ENGLISH, Language
 from dispatcher.log import lookups
-from dispatcher.market import queries
+from dispatcher.market import Market, queries
 from dispatcher.market.shared.review_procedure import holds_money
 from dispatcher.market.state.quarantine import QuarantinedItems
 from dispatcher.measures import Reading
@@ -105,17 +106,27 @@ class TransparencyService:
         else:
             call.report(call.caller.person_id)
 
-        decision = self._explain(row, await load_language(call))
+        language = await load_language(call)
+        decision = self._explain(row, language)
+        reviews = await self._list_reviews(row)
+        own_reviews = [review for review in reviews if review.subject_id == row.person_id]
+        if own_reviews and not decision.HasField("review"):
+            latest = max(own_reviews, key=lambda review: timestamp_us(review.open_time))
+            decision.review.CopyFrom(hide_opinions(latest))
+            decision.review_sentence = explain_review(latest, language)
         await self._add_job_numbers([decision], [row])
+
+        contest = await self._build_contest(row, row.person_id, "")
+        decision.recourse = await self._runtime.read(
+            lambda market: _find_recourse(market, contest, self._runtime.clock.now())
+        )
+        if decision.recourse:
+            decision.contest_by_time.CopyFrom(contest.decision.contest_by_time)
 
         # Operators assign couriers manually, so they may see an offer's other candidates.
         as_operator = call.caller.role == Role.OPERATOR and row.person_id != call.caller.person_id
         if not (as_operator and decision.HasField("offer")):
             decision = redact_decision_for_person(decision)
-
-        for review in await lookups.list_decision_reviews(pool, market_id, decision_id):
-            if review.subject_id == row.person_id and not decision.HasField("review"):
-                decision.review.CopyFrom(hide_opinions(review))
         return pb.ExplainDecisionResponse(decision=decision)
 
     async def contest_decision(self, call: Call[pb.ContestDecisionRequest]) -> pb.ContestDecisionResponse:
@@ -131,16 +142,7 @@ class TransparencyService:
                 call.authorize(other.person_id)
             raise NotFound("decision", request.decision_id)
 
-        reviews = await lookups.list_decision_reviews(pool, market_id, request.decision_id)
-        own_reviews = [review for review in reviews if review.subject_id == row.person_id]
-        upheld_reviews = [review for review in reviews if review.outcome == pb.REVIEW_OUTCOME_UPHELD]
-        contest = commands.ContestDecision(
-            person_id=request.person_id,
-            decision=self._explain(row, ENGLISH),
-            statement=request.statement,
-            contested_before=any(review.kind not in OPENED_BY_RULES for review in own_reviews),
-            upheld=next(filter(holds_money, upheld_reviews), None),
-        )
+        contest = await self._build_contest(row, request.person_id, request.statement)
         command = Command(contest, request_key=request_key)
         if not request.statement.strip():
             raise InvalidField("statement", "must explain what is wrong with the decision")
@@ -243,6 +245,29 @@ class TransparencyService:
                 return row
         return None
 
+    async def _list_reviews(self, row: lookups.FoundDecision) -> list[pb.Review]:
+        pool = await self._runtime.wait_for_projections()
+        return await lookups.list_decision_reviews(pool, self._runtime.market_id, row.decision_id)
+
+    async def _build_contest(
+        self, row: lookups.FoundDecision, person_id: str, statement: str
+    ) -> commands.ContestDecision:
+        """Return the command that contests a decision or, for the outcome of a review, the decision it reviewed."""
+        decided = row.event.review_decided.review
+        if decided.kind in (pb.REVIEW_KIND_PROGRESS, pb.REVIEW_KIND_RATING):
+            row = await self._find_own_decision(decided.decision_id, person_id) or row
+
+        reviews = await self._list_reviews(row)
+        own_reviews = [review for review in reviews if review.subject_id == row.person_id]
+        upheld_reviews = [review for review in reviews if review.outcome == pb.REVIEW_OUTCOME_UPHELD]
+        return commands.ContestDecision(
+            person_id=person_id,
+            decision=self._explain(row, ENGLISH),
+            statement=statement,
+            contested_before=any(review.kind not in OPENED_BY_RULES for review in own_reviews),
+            upheld=next(filter(holds_money, upheld_reviews), None),
+        )
+
     def _explain(self, row: lookups.FoundDecision, language: Language) -> pb.Decision:
         return explain(row.event, row.decision_id, row.person_id, queries.policy(self._runtime.market), language)
 
@@ -258,7 +283,19 @@ class TransparencyService:
         names = {job_id: f"#{number}" for job_id, number in numbers.items()}
         for decision in decisions:
             decision.job_number = numbers.get(decision.job_id, 0)
-            decision.sentence = _WORD.sub(lambda word: names.get(word[0], word[0]), decision.sentence)
+            decision.sentence, decision.review_sentence = (
+                _WORD.sub(lambda word: names.get(word[0], word[0]), text)
+                for text in (decision.sentence, decision.review_sentence)
+            )
+
+
+def _find_recourse(market: Market, contest: commands.ContestDecision, now_us: int) -> pb.Recourse.ValueType:
+    """Return what a contest would do now, by deciding it without logging the result."""
+    try:
+        events = market.decide(Command(contest), now_us)
+    except DispatchError:
+        return pb.RECOURSE_UNSPECIFIED
+    return pb.RECOURSE_APPEAL if events[0].HasField("review_opened") else pb.RECOURSE_STATEMENT
 
 
 def _decode_decision_cursor(token: str) -> lookups.DecisionCursor:

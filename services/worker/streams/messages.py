@@ -16,6 +16,7 @@ from dispatcher.core.redaction import Erased, redact_record
 from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.explain import sentences
 from dispatcher.explain.privacy import copy_offer_for_courier
+from dispatcher.explain.reviews import explain_review
 from dispatcher.languages.reasons import format_record_reason
 from dispatcher.ledger.journal import sum_earnings
 from dispatcher.market.shared.plausibility import describe_consequence, describe_flag
@@ -165,7 +166,7 @@ def _progress_flagged(body: pb.ProgressFlagged) -> CourierMessage:
 
 def _review_decided(body: pb.ReviewDecided) -> CourierMessage:
     review = body.review
-    notice = pb.Notice(text=sentences.explain_contest_reply(review), decision_id=review.decision_id)
+    notice = pb.Notice(text=explain_review(review), decision_id=review.decision_id)
     return review.subject_id, Message(notice=notice)
 
 

@@ -49,8 +49,13 @@ def test_a_successful_appeal_never_lowers_the_score(ratings) -> None:
 
     for rating in [event.job_rated.rating for event in harness.log if event.job_rated.rating.rated_id == "bo"]:
         before = score(harness)
-        decide(harness, contest(harness, decision_of(harness, rating.decision_id)), outcome=OVERTURNED)
+        review = queries.reviews(harness.market)[contest(harness, decision_of(harness, rating.decision_id))]
+        reverse, uphold = queries.review_options(harness.market, review, None, harness.now)
+        assert uphold.effect == pb.ReviewEffect()
+
+        decide(harness, review.review_id, outcome=reverse.outcome)
         assert score(harness) >= before - 1e-4  # ratings decay while the reviewer works
+        assert score(harness) == pytest.approx(reverse.effect.score.after or before, abs=1e-4)
 
 
 @pytest.mark.parametrize("ending", ["ended halfway", "cancelled at the pickup"])

@@ -13,10 +13,10 @@ from tests.support.signing import WALLET
 from tests.support.stream import CourierClient, place_request
 
 
-async def decide(market: HandMarket, reviewer: str, outcome: str) -> None:
+async def decide(market: HandMarket, reviewer: str, outcome: str, review_id: str = "") -> None:
     named = {"reviewer_id": reviewer, "request_id": reviewer}
     token = WALLET.reviewer(reviewer)
-    claimed = await market.oversight.ClaimReview(pb.ClaimReviewRequest(**named), metadata=token)
+    claimed = await market.oversight.ClaimReview(pb.ClaimReviewRequest(**named, review_id=review_id), metadata=token)
     decision = pb.DecideReviewRequest(
         **named, review_id=claimed.review.review_id, outcome=f"REVIEW_OUTCOME_{outcome}", reason="called the client"
     )
@@ -134,3 +134,56 @@ async def test_the_client_refunds_a_toll_and_the_statement_shows_it(pool, postgr
         hourly = job.pay.total.minor_units * 3_600_000_000 / engaged
         assert statement.per_engaged_hour.minor_units == pytest.approx(hourly, abs=1)
         bo.cut()
+
+
+async def test_a_hold_goes_from_a_statement_through_a_denial_to_an_appeal(pool, postgres, tmp_path_factory) -> None:
+    chosen = policy.load("plain")
+    chosen.reviews.second_opinion_basis_points = 0
+    async with hand_market(pool, postgres, tmp_path_factory.mktemp("keys"), chosen) as market:
+        bo = CourierClient(market.couriers, "bo")
+        await bo.online(HERE)
+        job = (await market.jobs.PlaceJob(place_request("ann", HERE))).job
+        await market.round()
+        await bo.accept((await bo.offer()).offer_id)
+        await bo.report(job.job_id, "PICKED_UP")
+        await bo.report(job.job_id, "FAILED")
+        bo.cut()
+        pay = f"${job.pay.total.minor_units / 100:.2f}"
+
+        async def explain_latest(kind):
+            listed = await market.transparency.ListDecisions(pb.ListDecisionsRequest(person_id="bo"))
+            latest = next(one for one in listed.decisions if one.kind == kind)
+            request = pb.ExplainDecisionRequest(decision_id=latest.decision_id)
+            return (await market.transparency.ExplainDecision(request)).decision
+
+        async def contest(decision):
+            named = {"request_id": decision.decision_id, "decision_id": decision.decision_id}
+            await market.transparency.ContestDecision(
+                pb.ContestDecisionRequest(**named, person_id="bo", statement="tyre")
+            )
+
+        flag = await explain_latest(pb.DECISION_KIND_FLAG)
+        assert (flag.recourse, flag.review_sentence) == (pb.RECOURSE_STATEMENT, "This is waiting for a reviewer.")
+        await contest(flag)
+
+        await market.pass_(2 * 3600)  # the job leaves memory
+        claim = pb.ClaimReviewRequest(request_id="look", reviewer_id="ria")
+        claimed = await market.oversight.ClaimReview(claim, metadata=WALLET.reviewer("ria"))
+        release, denial = claimed.options
+        assert release.sentence.startswith(f"Pay the {pay}")
+        assert denial.sentence == f"Don't pay the {pay}"
+        await decide(market, "ria", "UPHELD", claimed.review.review_id)
+
+        outcome = await explain_latest(pb.DECISION_KIND_REVIEW)
+        assert outcome.sentence.startswith(f"Your {pay} for job #1 was not paid. The reviewer wrote")
+        assert (outcome.recourse, outcome.review.effect) == (pb.RECOURSE_APPEAL, denial.effect)
+        await contest(outcome)
+        flag = await explain_latest(pb.DECISION_KIND_FLAG)
+        assert (flag.recourse, flag.review_sentence) == (0, "Your appeal is waiting for a reviewer.")
+
+        await decide(market, "rob", "OVERTURNED")
+        final = await explain_latest(pb.DECISION_KIND_CONTEST)
+        assert final.sentence.startswith(f"Your {pay} for job #1 was paid. Your appeal was successful")
+        assert (final.recourse, final.review.effect) == (0, release.effect)
+        statement = await market.pay.GetStatement(pb.GetStatementRequest(worker_id="bo"))
+        assert statement.total.minor_units == release.effect.released_pay.minor_units

@@ -1,0 +1,107 @@
+"""Describe a review's options to the reviewer, and its outcome to the person, by their effects."""
+
+from __future__ import annotations
+
+from dispatcher.explain.sentences import format_stars, join_sentences, quote
+from dispatcher.languages import ENGLISH, N_, Language
+from dispatcher.languages.quantities import format_amount
+from gig.v1 import pb
+
+UPHELD = pb.REVIEW_OUTCOME_UPHELD
+
+_LEVEL_OPTIONS = {
+    pb.STANDING_LEVEL_GOOD: N_("The account is in good standing"),
+    pb.STANDING_LEVEL_WATCH: N_("Monitor the account"),
+    pb.STANDING_LEVEL_RESTRICTED: N_("Restrict the account"),
+    pb.STANDING_LEVEL_ENDED: N_("Close the account"),
+}
+
+
+def describe_option(review: pb.Review, option: pb.ReviewOption, language: Language = ENGLISH) -> str:
+    """Describe what deciding a review in this way would do."""
+    effect = option.effect
+    is_upheld = option.outcome == UPHELD
+    if effect.level:
+        message = _LEVEL_OPTIONS[effect.level]
+    elif effect.HasField("released_pay") and effect.HasField("billed"):
+        message = N_("Pay the {pay} and bill the client {billed}")
+    elif effect.HasField("released_pay"):
+        message = N_("Pay the {pay}")
+    elif effect.HasField("billed"):
+        message = N_("Bill the client {billed}")
+    elif effect.HasField("denied_pay") and is_upheld:
+        message = N_("Don't pay the {pay}")
+    elif effect.HasField("score") and effect.score.counts:
+        message = N_("Count the rating: {before} becomes {after}")
+    elif effect.HasField("score"):
+        message = N_("Remove the rating: {before} becomes {after}")
+    elif review.kind == pb.REVIEW_KIND_RATING and review.rating.is_job_unfinished:
+        message = N_("Confirm the safety report") if is_upheld else N_("Dismiss the safety report")
+    elif review.kind == pb.REVIEW_KIND_RATING:
+        message = N_("Keep the rating out of the score")
+    elif is_upheld:
+        message = N_("Uphold the decision: nothing changes")
+    else:
+        message = N_("Reverse the decision: nothing changes unless you award compensation")
+    return language.gettext(message, **_format_values(review, effect, language))
+
+
+def explain_review(review: pb.Review, language: Language = ENGLISH) -> str:
+    """Tell the person whether their review has been decided, and if so, its effect and the reason."""
+    is_appeal = review.kind == pb.REVIEW_KIND_CONTEST
+    if not review.HasField("decide_time"):
+        return language.gettext(
+            N_("Your appeal is waiting for a reviewer.") if is_appeal else N_("This is waiting for a reviewer.")
+        )
+
+    if not is_appeal:
+        reply = N_("The reviewer wrote: {answer}")
+    elif review.outcome == UPHELD:
+        reply = N_("The decision stands. The reviewer wrote: {answer}")
+    else:
+        reply = N_("Your appeal was successful and the decision was reversed. The reviewer wrote: {answer}")
+
+    message = _choose_effect_message(review) if review.HasField("effect") else ""
+    effect = message and language.gettext(message, **_format_values(review, review.effect, language))
+    compensation = ""
+    if review.effect.HasField("compensation"):
+        amount = format_amount(
+            review.effect.compensation.minor_units, review.effect.compensation.currency_code, language
+        )
+        compensation = language.gettext("You were awarded {amount} in compensation.", amount=amount)
+    return join_sentences(effect, compensation, language.gettext(reply, answer=quote(review.answer, language)))
+
+
+def _choose_effect_message(review: pb.Review) -> str:
+    effect = review.effect
+    if effect.HasField("released_pay"):
+        return N_("Your {pay} for job {job} was paid.") if review.job_id else N_("Your {pay} on hold was paid.")
+    if effect.HasField("denied_pay"):
+        return N_("Your {pay} for job {job} was not paid.") if review.job_id else N_("Your {pay} on hold was not paid.")
+    if effect.HasField("score"):
+        return N_("Your score went from {before} to {after}.")
+
+    if review.kind == pb.REVIEW_KIND_RATING and review.rating.is_job_unfinished:
+        if review.outcome == UPHELD:
+            return N_("The safety report about job {job} was confirmed.")
+        return N_("The safety report about job {job} was dismissed.")
+    if review.HasField("rating"):
+        return N_("The review of the rating for job {job} didn't change your score.")
+    if review.kind == pb.REVIEW_KIND_PROGRESS:
+        return N_("Your report was reviewed.")
+    return ""
+
+
+def _format_values(review: pb.Review, effect: pb.ReviewEffect, language: Language) -> dict[str, str]:
+    pay = effect.released_pay if effect.HasField("released_pay") else effect.denied_pay
+    amounts = {"pay": pay, "billed": effect.billed}
+    return {
+        "job": review.job_id,
+        "before": format_stars(effect.score.before, language),
+        "after": format_stars(effect.score.after, language),
+        **{
+            name: format_amount(amount.minor_units, amount.currency_code, language)
+            for name, amount in amounts.items()
+            if amount.minor_units
+        },
+    }
