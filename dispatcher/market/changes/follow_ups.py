@@ -233,6 +233,8 @@ def choose_follow_up(
         check_vehicle(state, new_job, "place")
 
     _cap_prices(state, new_job, limit_job, by)
+    if is_return and is_returning(job):  # the return is already priced, wherever the courier has driven since
+        _cap_prices(state, new_job, job, by)
     if is_return and choice.HasField("place"):
         new_job.follow_up.return_moved_by = by
 

@@ -22,6 +22,7 @@ from dispatcher.market.job_model.stops import (
     PICKUP,
     RETURN,
     SECOND_ATTEMPT,
+    get_dropoff,
     get_route,
     get_stop,
     open_stops,
@@ -89,7 +90,8 @@ class StopRules(Model):
     def stops_keep_their_id_purpose_cash_proof_and_contact(self) -> None:
         """No request of the model names other cash, proof or contact for a stop.
 
-        An ended stop keeps its record, unless it failed and an operator accepts a report that it was delivered.
+        An ended stop keeps its record, unless it failed and an operator accepts a report that it was delivered. A
+        delivery at the drop-off also voids a call-off, so the stops that were called off count as served on the way.
         """
         delivered_late = {
             (event.lost_job_completed.job.job_id, report.stop)
@@ -105,6 +107,8 @@ class StopRules(Model):
                 assert (after.purpose, _terms(after)) == (before.purpose, _terms(before))
                 if before.state == FAILED and (job_id, before.stop_id) in delivered_late:
                     assert (after.state, after.place) == (SERVED, before.place)
+                elif before.is_called_off and (job_id, get_dropoff(job).stop_id) in delivered_late:
+                    assert (after.state, after.place) == (SERVED, before.place) or _record(after) == _record(before)
                 elif before.state in (SERVED, FAILED):
                     assert _record(after) == _record(before)
             self._earlier[job_id] = copy_message(job)
