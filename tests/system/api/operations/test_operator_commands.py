@@ -184,12 +184,8 @@ async def test_a_month_at_an_own_tariff_is_shown_exported_and_settled(server, jo
     assert "A-17" in (await gig(server, "month", "export", *own, "--by-job")).stdout
     assert "$4.50" in (await gig(server, "month", "show", *own)).stdout, "the fare was paid at once"
     assert ";USD;4,50;" in (await gig(server, "month", "export", *own, "--by-job", "--decimal-comma")).stdout
-    for amount, fault in (
-        ("0", "--amount: must not be 0"),
-        ("", "is empty"),
-        ("nan", "is not a valid amount in USD"),
-        ("1e30", "--amount: must be at most $10,000,000.00"),
-    ):
+    in_range = "--amount: must be a number from 0.01 to 10000000.00"
+    for amount, fault in (("", "is empty"), *((text, in_range) for text in ("0", "nan", "1e30", "1,200"))):
         refused = await run(server, "month", "settle", *own, "--amount", amount)
         assert refused.exit_code == 2
         assert fault in refused.stderr
