@@ -275,7 +275,9 @@ async def series_request(path: str, reader: str, jobs: Any) -> Message:
     day = f"{first + timedelta(days=2):%F}"
     fields = about | order | {"request_id": f"audit-{reader}", "series_id": series.series_id, "date": day}
     kind = METHODS[path].input_type
-    return GetMessageClass(kind)(**{name: fields[name] for name in kind.fields_by_name})
+    return GetMessageClass(kind)(
+        **{name: fields[name] for name in kind.fields_by_name if not name.startswith("based_on")}
+    )
 
 
 async def request_for(
@@ -326,7 +328,7 @@ async def request_for(
         return ParseDict(guest | ({"roles": ["client"]} if "Invite" in path else {}), request), set()
 
     if path in ("JobService/QuoteJob", "JobService/PlaceJob"):
-        order = type(request)(request_id=f"audit-{reader}", client_id="audited-shop", spec=spec((-61, 0), (-61.01, 0)))
+        order = type(request)(request_id=f"audit-{reader}", client_id="audited-shop", spec=spec((-61, 1), (-61.01, 1)))
         return order, {"audited-shop"}
     if path in ("JobService/QuoteChange", "JobService/ChangeJob"):
         return await edit_request(path, reader, dealings["job"], jobs), {"audited-ann"}
