@@ -126,7 +126,7 @@ def _find_in_standing_change(body: pb.StandingChanged) -> Iterator[DecisionKey]:
     yield DecisionKey(body.change.person_id, body.decision_id, STANDING)
 
 
-def _find_in_contest(body: pb.ReviewDecided) -> Iterator[DecisionKey]:
+def _find_in_review_outcome(body: pb.ReviewDecided) -> Iterator[DecisionKey]:
     if body.review.kind == pb.REVIEW_KIND_CONTEST:
         yield DecisionKey(body.review.subject_id, body.decision_id, CONTEST, body.review.job_id)
     elif body.decision_id:
@@ -175,7 +175,7 @@ _FINDERS: dict[str, Callable[..., Iterator[DecisionKey]]] = require_exhaustive(
         "job_rated": _find_in_rating,
         "rating_revised": _find_in_rating,
         "standing_changed": _find_in_standing_change,
-        "review_decided": _find_in_contest,
+        "review_decided": _find_in_review_outcome,
         "progress_flagged": _find_in_flag,
         "operator_acted": _find_in_intervention,
         "change_quoted": _find_in_quoted_change,

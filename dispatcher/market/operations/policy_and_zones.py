@@ -8,7 +8,7 @@ from dispatcher.core.errors import InvalidField, WrongState, ZonesInvalid
 from dispatcher.core.formatting import format_long_duration
 from dispatcher.core.messages import copy_message
 from dispatcher.core.roles import Role
-from dispatcher.core.time_zones import parse_time_zone, read_zone_rules
+from dispatcher.core.time_zones import read_zone_rules
 from dispatcher.core.times import SECOND, duration_us, timestamp, timestamp_us
 from dispatcher.market.job_model.parameters import CAP_ENDS_WITHIN_US, CAP_STARTS_WITHIN_US
 from dispatcher.market.reservations.decide import end_reservation_or_offer
@@ -19,7 +19,7 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.roads import check_roads
-from dispatcher.policy.defaults import with_defaults
+from dispatcher.policy.defaults import get_policy_time_zone, with_defaults
 from dispatcher.policy.merging import find_removed_parameters, find_undone_changes
 from geo.zones.documents import BYTE_ORDER_MARK, ZoneError
 from geo.zones.geojson import zones_from_geojson
@@ -43,8 +43,7 @@ def set_policy(state: MarketState, request: pb.SetPolicyRequest, context: Contex
         _check_caps(state, request.policy, now_us)
         check_policy_zones(request.policy, state.zones)
     check_roads(request.policy, state.roads)
-    if request.policy.time_zone:
-        parse_time_zone("policy.time_zone", request.policy.time_zone)
+    get_policy_time_zone(request.policy)  # raises InvalidField for an unknown zone
 
     announced = state.policy_history.announced
     latest = state.policy if announced is None else announced.policy
