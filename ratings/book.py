@@ -199,15 +199,6 @@ class RatingBook:
         self.total += stars
         self.count += sign
 
-    def score_after_change(
-        self, person_id: str, counted_stars: float, sign: int, rated_at_s: float, at_s: float, rules: ScoreRules
-    ) -> float:
-        """Return the score that a person would have after ``remove`` (``sign`` -1) or ``restore`` (``sign`` 1)."""
-        stars = sign * counted_stars
-        person = _apply_change(self.rated[person_id], stars, sign, rated_at_s, rules)
-        trial = RatingBook(rated={person_id: person}, total=self.total + stars, count=self.count + sign)
-        return trial.score(person_id, at_s, rules)
-
 
 def _apply_change(person: Rated, stars: float, sign: int, rated_at_s: float, rules: ScoreRules) -> Rated:
     """Return a person's totals after adding (``sign`` 1) or removing (``sign`` -1) a rating."""

@@ -75,7 +75,7 @@ class Conduct(NamedTuple):
             released=self.released * decay + released,
             declined=self.declined * decay + declined,
             answered=self.answered * decay + answered,
-            safety_reports=self.safety_reports * decay + safety_reports,
+            safety_reports=max(self.safety_reports * decay + safety_reports, 0.0),
             as_of_s=at_s,
         )
 

@@ -358,9 +358,15 @@ def _explain_flag(decision: pb.Decision, _key: DecisionKey, body: pb.ProgressFla
 
     for fact in flag.facts:
         name = value_name(pb.PlausibilityCheck, fact.check)
-        _add_input(decision, name, fact.metres, "m")
-        _add_input(decision, f"{name}.elapsed", duration_us(fact.elapsed) / SECOND, "s")
-        _add_input(decision, f"{name}.most", fact.most_metres, "m")
+        for suffix, value, unit in (
+            ("", fact.metres, "m"),
+            (".elapsed", duration_us(fact.elapsed) / SECOND, "s"),
+            (".most", fact.most_metres, "m"),
+        ):
+            if value:  # each check uses only some of these
+                _add_input(decision, name + suffix, value, unit)
+        if fact.HasField("confirmed_metres"):
+            _add_input(decision, f"{name}.confirmed", fact.confirmed_metres, "m")
 
     decision.sentence = f"{describe_flag(flag, language)} {describe_consequence(flag, language)}"
 

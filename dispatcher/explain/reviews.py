@@ -35,8 +35,10 @@ def describe_option(review: pb.Review, option: pb.ReviewOption, language: Langua
         message = N_("Count the rating: {before} becomes {after}")
     elif effect.HasField("score"):
         message = N_("Remove the rating: {before} becomes {after}")
-    elif review.kind == pb.REVIEW_KIND_RATING and review.rating.is_job_unfinished:
-        message = N_("Confirm the safety report") if is_upheld else N_("Dismiss the safety report")
+    elif effect.safety_reports > 0:
+        message = N_("Confirm the safety report")
+    elif _dismisses_safety_report(review, effect):
+        message = N_("Dismiss the safety report")
     elif review.kind == pb.REVIEW_KIND_RATING:
         message = N_("Keep the rating out of the score")
     elif is_upheld:
@@ -44,6 +46,12 @@ def describe_option(review: pb.Review, option: pb.ReviewOption, language: Langua
     else:
         message = N_("Reverse the decision: nothing changes unless you award compensation")
     return language.gettext(message, **_format_values(review, effect, language))
+
+
+def describe_outcome(review: pb.Review, language: Language = ENGLISH) -> str:
+    """Describe the option that was chosen in a decided review. Reviews without a recorded effect get no sentence."""
+    option = pb.ReviewOption(outcome=review.outcome, effect=review.effect)
+    return describe_option(review, option, language) if review.HasField("effect") else ""
 
 
 def explain_review(review: pb.Review, language: Language = ENGLISH) -> str:
@@ -81,15 +89,20 @@ def _choose_effect_message(review: pb.Review) -> str:
     if effect.HasField("score"):
         return N_("Your score went from {before} to {after}.")
 
-    if review.kind == pb.REVIEW_KIND_RATING and review.rating.is_job_unfinished:
-        if review.outcome == UPHELD:
-            return N_("The safety report about job {job} was confirmed.")
+    if effect.safety_reports > 0:
+        return N_("The safety report about job {job} was confirmed.")
+    if _dismisses_safety_report(review, effect):
         return N_("The safety report about job {job} was dismissed.")
     if review.HasField("rating"):
         return N_("The review of the rating for job {job} didn't change your score.")
     if review.kind == pb.REVIEW_KIND_PROGRESS:
         return N_("Your report was reviewed.")
     return ""
+
+
+def _dismisses_safety_report(review: pb.Review, effect: pb.ReviewEffect) -> bool:
+    is_first_review = review.kind == pb.REVIEW_KIND_RATING and review.rating.is_job_unfinished
+    return effect.safety_reports < 0 or (is_first_review and not effect.safety_reports)
 
 
 def _format_values(review: pb.Review, effect: pb.ReviewEffect, language: Language) -> dict[str, str]:

@@ -105,6 +105,11 @@ def build_pay_postings(job: pb.Job, courier_id: str, lines: Sequence[pb.PriceLin
     return _build_postings(job.pay.total.currency_code, legs)
 
 
+def sum_held_pay(review: pb.Review) -> int:
+    """Return the pay that a review is about, in minor units."""
+    return sum(line.minor_units for line in review.held_pay)
+
+
 def build_hold_postings(review: pb.Review, client_id: str, currency: str, tax_basis_points: int) -> pb.Postings:
     """Return the postings that put money on hold for a review. They are the inverse of the release postings."""
     postings = build_release_postings(review, client_id, currency, tax_basis_points)

@@ -70,7 +70,8 @@ def _review_opened(_event: pb.Event, body: pb.ReviewOpened) -> Iterator[Act]:
 
 
 def _review_claimed(_event: pb.Event, body: pb.ReviewClaimed) -> Iterator[Act]:
-    yield Act(body.reviewer_id, Role.REVIEWER, "claimed a review", body.review_id)
+    action = "claimed a review" if body.HasField("expire_time") else "put a review back"
+    yield Act(body.reviewer_id, Role.REVIEWER, action, body.review_id)
 
 
 def _review_opinion_given(_event: pb.Event, body: pb.ReviewOpinionGiven) -> Iterator[Act]:

@@ -218,9 +218,17 @@ async def get_review(pool: asyncpg.Pool, market_id: str, review_id: str) -> pb.R
     return None if body is None else pb.Review.FromString(body)
 
 
-async def list_decision_reviews(pool: asyncpg.Pool, market_id: str, decision_id: str) -> list[pb.Review]:
-    """Return the reviews of a decision."""
-    rows = await pool.fetch(query("reviews_of_decision"), market_id, decision_id)
+async def list_decision_reviews(
+    pool: asyncpg.Pool, market_id: str, decision_ids: Sequence[str], review_ids: Sequence[str] = ()
+) -> list[pb.Review]:
+    """Return the reviews of decisions, along with those in ``review_ids``, oldest first."""
+    rows = await pool.fetch(query("reviews_of_decisions"), market_id, decision_ids, review_ids)
+    return [pb.Review.FromString(row["body"]) for row in rows]
+
+
+async def list_closed_reviews(pool: asyncpg.Pool, market_id: str, person_id: str, limit: int) -> list[pb.Review]:
+    """Return a person's decided reviews, newest first."""
+    rows = await pool.fetch(query("closed_reviews_of_person"), market_id, person_id, limit)
     return [pb.Review.FromString(row["body"]) for row in rows]
 
 

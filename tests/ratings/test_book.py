@@ -171,6 +171,5 @@ def test_scores_stay_from_one_to_five_stars_with_any_rules(rules, given_, data) 
         book.remove(person, stars, at, rules)
         assert 1 <= book.score(person, now, rules) <= 5
     for person, stars, at in data.draw(st.permutations(counted)):
-        assert 1 <= book.score_after_change(person, stars, 1, at, now, rules) <= 5
         book.restore(person, stars, at, rules)
         assert 1 <= book.score(person, now, rules) <= 5

@@ -183,6 +183,17 @@ def _find_field(descriptor: Descriptor, names: list[str]) -> FieldDescriptor | N
     return field
 
 
+def find_amount_limits(message: Message, path: str) -> dict[str, str]:
+    """Return the inclusive limits of the amount at ``path`` as error metadata, or nothing if it is not an amount."""
+    names = re.sub(r"\[\d+\]", "", path).split(".")
+    field = _find_field(get_descriptor(message), names) if path.endswith("minor_units") else None
+    if field is None or not (rules := get_field_rules(field).int64).lte:
+        return {}
+
+    low = rules.gt + 1 if rules.HasField("gt") else rules.gte
+    return {"field": path, "min_minor_units": str(low), "max_minor_units": str(rules.lte)}
+
+
 def list_enum_choices(field: FieldDescriptor) -> list[str]:
     """Return the enum value names that a field's rules allow."""
     rules = get_item_rules(field)

@@ -6,7 +6,7 @@ from dispatcher.core.events import BODIES
 from dispatcher.core.exhaustive import get_enum_numbers, require_exhaustive, require_known_keys
 from dispatcher.core.times import STEPS, event_occurred_us, timestamp
 from dispatcher.explain.narrator import Describe, Narrator, capitalise, describe_as
-from dispatcher.explain.sentences import join_sentences
+from dispatcher.explain.sentences import get_headline_and_explanation, join_sentences
 from dispatcher.explain.timeline import jobs, people, scheduling
 from dispatcher.explain.timeline.subjects import get_history_job_ids
 from dispatcher.languages import N_
@@ -185,12 +185,15 @@ def build_timeline_entry(event: pb.Event, narrator: Narrator) -> pb.TimelineEntr
     kind = str(event.WhichOneof("body"))
     narrator.ids.clear()
     sentence = describe_event(event, kind, narrator)
+    headline, explanation = get_headline_and_explanation(sentence)
 
     return pb.TimelineEntry(
         time=timestamp(event_occurred_us(event, kind)),
         sequence=event.sequence,
         event=kind,
         sentence=capitalise(sentence),
+        headline=capitalise(headline),
+        explanation=explanation,
         job_ids=get_history_job_ids(event, kind),
         subject_ids=narrator.ids,
     )

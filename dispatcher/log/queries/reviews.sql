@@ -36,8 +36,11 @@ SELECT body FROM review WHERE market_id = $1 AND review_id = $2
 SELECT opened, body FROM review
 WHERE market_id = $1 AND opened < $2 ORDER BY opened DESC LIMIT $3
 
--- name: reviews_of_decision
-SELECT body FROM review WHERE market_id = $1 AND decision_id = $2
+-- name: reviews_of_decisions
+SELECT body FROM review WHERE market_id = $1 AND (decision_id = ANY ($2) OR review_id = ANY ($3)) ORDER BY opened
+
+-- name: closed_reviews_of_person
+SELECT body FROM review WHERE market_id = $1 AND subject_id = $2 AND decided ORDER BY opened DESC LIMIT $3
 
 -- name: reviews_of_person
 SELECT body FROM review WHERE market_id = $1 AND subject_id = $2 ORDER BY opened

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from dispatcher.core import commands, money
+from dispatcher.core import commands
 from dispatcher.core.messages import copy_message
 from dispatcher.ledger import journal
 from dispatcher.market.shared.job_checks import get_job_or_past
@@ -44,10 +44,6 @@ def draft_hold(state: MarketState, hold: Hold, postings: pb.Postings, now_us: in
 
     review.held_pay.extend(hold.pay)
     review.held_charges.extend(hold.charges)
-    held_charges = sum(line.minor_units for line in hold.charges)
-    if held_charges:
-        review.statement += f" The client pays {money.format_money(held_charges, currency)} more if you release it."
-    review.statement += " The outcome “overturned” releases the money, and “upheld” refuses it."
 
     postings.MergeFrom(journal.build_hold_postings(review, job.client_id, currency, state.policy.tax_basis_points))
     flag_body.review_id = open_review(state, drafts, now_us, review).review_id
@@ -91,7 +87,7 @@ def fill_release(state: MarketState, event: pb.Event, past: commands.PastJob | N
         return
 
     totals = body.job.money
-    amount = sum(line.minor_units for line in review.held_pay)
+    amount = journal.sum_held_pay(review)
     journal.add_to_totals(totals, postings)
 
     # A contest concerns money that was already denied, so it is no longer counted as held.

@@ -15,6 +15,7 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.roles import Role
 from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.ledger.accounts import format_person_balance, get_open_accounts
+from dispatcher.ledger.journal import sum_held_pay
 from dispatcher.market.engine.market import Market
 from dispatcher.market.job_model.stops import PICKUP
 from dispatcher.market.people import devices as access
@@ -213,13 +214,16 @@ def reviews(market: Market) -> Mapping[str, pb.Review]:
     return market.state.reviews.open
 
 
+def holds(market: Market) -> list[pb.Review]:
+    """Return the open reviews of pay on hold. Pay that was denied is not on hold, even during an appeal."""
+    reviews = market.state.reviews.open.values()
+    return [review for review in reviews if review.held_pay and review.kind != pb.REVIEW_KIND_CONTEST]
+
+
 def held_pay(market: Market, courier_id: str, job_id: str = "") -> int:
-    """Return a courier's pay held by open reviews, in minor units, either for one job or in total."""
-    amount = 0
-    for review in market.state.reviews.open.values():
-        if review.subject_id == courier_id and job_id in ("", review.job_id):
-            amount += sum(line.minor_units for line in review.held_pay)
-    return amount
+    """Return a courier's pay on hold, in minor units, either for one job or in total."""
+    own = (review for review in holds(market) if review.subject_id == courier_id and job_id in ("", review.job_id))
+    return sum(map(sum_held_pay, own))
 
 
 def is_blocked(market: Market, client_id: str, courier_id: str) -> bool:

@@ -6,7 +6,7 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.times import timestamp_us
 from dispatcher.ledger.journal import EXPENSE
 from dispatcher.market.shared.conduct import record_conduct
-from dispatcher.market.shared.review_procedure import count_needed_opinions
+from dispatcher.market.shared.review_procedure import clear_claim, count_needed_opinions
 from dispatcher.market.state.market import MarketState
 from gig.v1 import pb
 
@@ -44,6 +44,10 @@ def review_statement_added(state: MarketState, event: Event) -> None:
 def review_claimed(state: MarketState, event: Event) -> None:
     body = event.review_claimed
     review = state.reviews.open[body.review_id]
+    if not body.HasField("expire_time"):
+        clear_claim(review)
+        return
+
     # Extending a claim keeps its start time, which is used to measure how long the reviewer spent.
     if review.claimed_by != body.reviewer_id or state.time_us >= timestamp_us(review.claim_expire_time):
         review.claim_time.CopyFrom(event.time)
@@ -55,9 +59,7 @@ def review_opinion_given(state: MarketState, event: Event) -> None:
     body = event.review_opinion_given
     review = state.reviews.open[body.review_id]
     review.opinions.append(body.opinion)
-    review.claimed_by = ""
-    review.ClearField("claim_time")
-    review.ClearField("claim_expire_time")
+    clear_claim(review)
     review.opinions_needed = count_needed_opinions(review.opinions_needed, review.opinions)
 
 
@@ -66,9 +68,8 @@ def review_decided(state: MarketState, event: Event) -> None:
     del state.reviews.open[review.review_id]
     state.reviews.parties.pop(review.review_id, None)
 
-    is_confirmed = review.kind == pb.REVIEW_KIND_RATING and review.outcome == pb.REVIEW_OUTCOME_UPHELD
-    if is_confirmed and review.rating.is_job_unfinished and review.rating.rater == pb.ACTOR_CLIENT:
-        record_conduct(state, review.subject_id, safety_reports=1.0)
+    if review.effect.safety_reports and review.rating.rater == pb.ACTOR_CLIENT:
+        record_conduct(state, review.subject_id, safety_reports=review.effect.safety_reports)
 
     new_job = event.review_decided.job
     if new_job.job_id in state.jobs:

@@ -44,11 +44,11 @@ def contest(state: MarketState, request: commands.ContestDecision, context: Cont
         return _add_statement(flag_review, request, context)
 
     reviews = [review for review in state.reviews.open.values() if review.decision_id == decision_id]
-    standing_review = next((review for review in reviews if review.kind == pb.REVIEW_KIND_STANDING), None)
-    if standing_review is not None and standing_review.subject_id == request.person_id:
-        return _add_statement(standing_review, request, context)
+    own_review = next((review for review in reviews if review.subject_id == request.person_id), None)
+    if own_review is not None and own_review.kind != pb.REVIEW_KIND_CONTEST:
+        return _add_statement(own_review, request, context)
 
-    if request.contested_before or any(review.subject_id == request.person_id for review in reviews):
+    if request.contested_before or own_review is not None:
         raise WrongState("CONTESTED", "this decision has already been contested", decision_id=decision_id)
     _check_contests(state, request.person_id)
 
@@ -62,7 +62,7 @@ def contest(state: MarketState, request: commands.ContestDecision, context: Cont
     )
     set_deciders(review, decision.decided_by_ids)
 
-    # If an earlier review declined to release held money, the contest covers that money and needs different reviewers.
+    # If a review upheld the decision, the contest needs different reviewers, and covers any money that was denied.
     upheld_review = request.upheld
     if upheld_review is not None:
         review.held_pay.extend(upheld_review.held_pay)

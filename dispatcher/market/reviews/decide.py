@@ -23,11 +23,16 @@ from gig.v1 import pb
 
 @decides(pb.ClaimReviewRequest)
 def claim(state: MarketState, request: pb.ClaimReviewRequest, context: Context) -> str:
-    """Claim the given review, or the most urgent one that the reviewer may decide."""
+    """Claim the given review, or the most urgent one that the reviewer may decide, or put a claimed one back."""
     now_us = context.now_us
+    if request.put_back:
+        review = _find_claimed_review(state, request, now_us)
+        context.add(review_claimed=pb.ReviewClaimed(review_id=review.review_id, reviewer_id=request.reviewer_id))
+        return str(review.review_id)
+
     for other in state.reviews.open.values():
         if _has_claim(other, request.reviewer_id, now_us) and other.review_id != request.review_id:
-            text = f"you have already claimed review {other.review_id!r}: decide it first"
+            text = f"you have already claimed review {other.review_id!r}: decide it or put it back first"
             raise WrongState("CLAIMS_ANOTHER", text, review_id=other.review_id)
 
     job_ids = find_involved_jobs(state, request.reviewer_id)
@@ -61,12 +66,7 @@ def claim(state: MarketState, request: pb.ClaimReviewRequest, context: Context) 
 def decide(state: MarketState, request: pb.DecideReviewRequest, context: Context) -> str:
     """Record an opinion and pay the reviewer. With enough opinions, close the review and apply its outcome."""
     now_us = context.now_us
-    review = _find_open_review(state, request.review_id)
-    if not _has_claim(review, request.reviewer_id, now_us):
-        raise WrongState(
-            "NOT_CLAIMED", "claim this review first: your claim is missing or has expired", review_id=review.review_id
-        )
-
+    review = _find_claimed_review(state, request, now_us)
     job_ids = find_involved_jobs(state, request.reviewer_id)
     refusal = _find_refusal(state, review, request, job_ids, find_involved_people(state, job_ids), context)
     if refusal is not None:
@@ -103,6 +103,16 @@ def _find_open_review(state: MarketState, review_id: str) -> pb.Review:
     review = state.reviews.open.get(review_id)
     if review is None:
         raise NotFound("open review", review_id)
+    return review
+
+
+def _find_claimed_review(
+    state: MarketState, request: pb.ClaimReviewRequest | pb.DecideReviewRequest, now_us: int
+) -> pb.Review:
+    review = _find_open_review(state, request.review_id)
+    if not _has_claim(review, request.reviewer_id, now_us):
+        text = "claim this review first: your claim is missing or has expired"
+        raise WrongState("NOT_CLAIMED", text, review_id=review.review_id)
     return review
 
 

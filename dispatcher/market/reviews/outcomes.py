@@ -13,9 +13,8 @@ from dispatcher.core.times import SECOND, released_us, timestamp
 from dispatcher.ledger import journal
 from dispatcher.market.payments.holds import fill_release
 from dispatcher.market.ratings.standing import change_standing_by_human
-from dispatcher.market.shared.review_procedure import (
-    holds_money,
-)
+from dispatcher.market.shared.conduct import find_required_level
+from dispatcher.market.shared.review_procedure import clear_claim, holds_money
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.standing import level_to_proto
@@ -68,9 +67,7 @@ def end_review(
     del decided_review.opinions[:]
     decided_review.opinions.extend(opinions)
     decided_review.opinions_needed = len(opinions)
-    decided_review.claimed_by = ""
-    decided_review.ClearField("claim_time")
-    decided_review.ClearField("claim_expire_time")
+    clear_claim(decided_review)
 
     decided_review.outcome = outcome
     decided_review.answer = majority[0].reason
@@ -100,7 +97,7 @@ def _read_effect(body: pb.ReviewDecided, consequences: Sequence[pb.Event], curre
     released = [leg for leg in body.postings.legs if leg.held]
     pay = sum(leg.minor_units for leg in released if leg.account == journal.COURIER)
     billed = -sum(leg.minor_units for leg in released if leg.account == journal.CLIENT)
-    denied = sum(line.minor_units for line in body.review.held_pay) - pay
+    denied = journal.sum_held_pay(body.review) - pay
 
     effect = pb.ReviewEffect()
     for field, amount in (
@@ -111,6 +108,12 @@ def _read_effect(body: pb.ReviewDecided, consequences: Sequence[pb.Event], curre
     ):
         if amount:
             field.CopyFrom(pb.Money(minor_units=amount, currency_code=currency))
+
+    review = body.review
+    if review.rating.is_job_unfinished and review.rating.cause == pb.EXCLUSION_CAUSE_SAFETY_REPORT:
+        # Only a confirmed report can be appealed.
+        changes = {(pb.REVIEW_KIND_RATING, UPHELD): 1, (pb.REVIEW_KIND_CONTEST, OVERTURNED): -1}
+        effect.safety_reports = changes.get((review.kind, review.outcome), 0)
 
     for event in consequences:
         if event.HasField("standing_changed"):
@@ -161,7 +164,7 @@ def _draft_consequences(
 
 
 def _revise_rating(state: MarketState, review: pb.Review, reviewer_ids: list[str], now_us: int, drafts: Drafts) -> None:
-    """Exclude a rating that counts, or reinstate an excluded one, unless that would lower an appellant's score."""
+    """Exclude a rating that counts, or reinstate an excluded one, unless that would harm an appellant."""
     rating = review.rating
     counts_now = rating.cause == pb.EXCLUSION_CAUSE_UNSPECIFIED
     book = state.ratings.get_book_by_rater(rating.rater)
@@ -169,10 +172,17 @@ def _revise_rating(state: MarketState, review: pb.Review, reviewer_ids: list[str
     now_s = now_us / SECOND
     rated_at_s = released_us(rating) / SECOND
 
-    score_before = book.score(rating.rated_id, now_s, rules)
-    sign = -1 if counts_now else 1
-    score_after = book.score_after_change(rating.rated_id, rating.counted_stars, sign, rated_at_s, now_s, rules)
-    if review.kind == pb.REVIEW_KIND_CONTEST and score_after < score_before - SCORE_TOLERANCE:
+    revised_book = book.copy_for([rating.rated_id])
+    revise = revised_book.remove if counts_now else revised_book.restore
+    revise(rating.rated_id, rating.counted_stars, rated_at_s, rules)
+    score_before, score_after = (version.score(rating.rated_id, now_s, rules) for version in (book, revised_book))
+
+    # Even a rating that raises the score can supply the count at which a standing rule starts to apply.
+    level_before, level_after = (
+        find_required_level(state, rating.rated_id, version) for version in (book, revised_book)
+    )
+    harms_standing = rating.rater == pb.ACTOR_CLIENT and level_after > level_before
+    if review.kind == pb.REVIEW_KIND_CONTEST and (score_after < score_before - SCORE_TOLERANCE or harms_standing):
         return
 
     event = drafts.add(rating_revised=pb.RatingRevised(rating=rating, review_id=review.review_id, reason=review.answer))

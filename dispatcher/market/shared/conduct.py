@@ -8,8 +8,9 @@ from dispatcher.core.messages import parse_enum_value
 from dispatcher.core.times import SECOND
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.market import MarketState
-from dispatcher.market.state.standing import GOOD_ACCOUNT, Account, level_to_proto
+from dispatcher.market.state.standing import GOOD_ACCOUNT, level_to_proto
 from gig.v1 import pb
+from ratings.book import RatingBook
 from ratings.standing import Breach, Level, find_breaches
 
 
@@ -22,7 +23,7 @@ def find_required_change(state: MarketState, person_id: str) -> pb.StandingChang
     if account.level >= Level.UNDER_REVIEW:
         return None
 
-    breach = _find_worst_breach(state, person_id, account)
+    breach = _find_worst_breach(state, person_id, state.ratings.of_couriers)
     level = breach.rule.level if breach is not None else Level.GOOD
     if level == account.level or (level < account.level and account.is_set_by_human):
         return None
@@ -45,9 +46,15 @@ def find_required_change(state: MarketState, person_id: str) -> pb.StandingChang
     return change
 
 
-def _find_worst_breach(state: MarketState, person_id: str, account: Account) -> Breach | None:
+def find_required_level(state: MarketState, person_id: str, book: RatingBook) -> Level:
+    """Return the level that the rules would require if the courier's ratings were those in ``book``."""
+    breach = _find_worst_breach(state, person_id, book)
+    return Level.GOOD if breach is None else breach.rule.level
+
+
+def _find_worst_breach(state: MarketState, person_id: str, book: RatingBook) -> Breach | None:
     """Return the most severe rule breach, or None. Ties go to the first rule."""
-    book = state.ratings.of_couriers
+    account = state.standing.account(person_id)
     record = book.rated.get(person_id)
     ratings = record.ratings if record is not None else 0
     new_ratings = ratings - account.ratings_judged

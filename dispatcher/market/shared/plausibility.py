@@ -47,6 +47,13 @@ _STEP_TEXTS = require_exhaustive(
     "words for reported steps",
     without={FAILED, pb.PROGRESS_STEP_TRY_AGAIN},
 )
+# Keyed by whether the hold is on a job, and whether its review has been decided.
+_HOLD_TEXTS = {
+    (True, False): N_("A payment for job {job} is on hold because {reasons}."),
+    (True, True): N_("A payment for job {job} was put on hold because {reasons}."),
+    (False, False): N_("Part of the guaranteed pay is on hold because {reasons}."),
+    (False, True): N_("Part of the guaranteed pay was put on hold because {reasons}."),
+}
 _FACT_TEXTS = require_exhaustive(
     {
         STOP_DISTANCE: N_(
@@ -225,18 +232,16 @@ def _is_interrupted(flag: pb.ProgressFlag) -> bool:
     return any(fact.check == INTERRUPTED_JOB for fact in flag.facts)
 
 
-def describe_flag(flag: pb.ProgressFlag, language: Language = ENGLISH, job: str = "") -> str:
+def describe_flag(
+    flag: pb.ProgressFlag, language: Language = ENGLISH, job: str = "", *, is_decided: bool = False
+) -> str:
     """Describe a flag for the courier and the reviewer. ``job`` is an optional label that replaces the job ID."""
     job = job or flag.job_id
     reasons = language.gettext(", and ").join(_describe_fact(fact, language) for fact in flag.facts)
 
     if _is_hold(flag):
-        if flag.job_id:
-            message = N_("A payment for job {job} is on hold because {reasons}.")
-        else:
-            message = N_("Part of the guaranteed pay is on hold because {reasons}.")
-        sentence = language.gettext(message, job=job, reasons=reasons)
-        if not flag.held.minor_units:
+        sentence = language.gettext(_HOLD_TEXTS[bool(flag.job_id), is_decided], job=job, reasons=reasons)
+        if is_decided or not flag.held.minor_units:
             return sentence
 
         held = format_amount(flag.held.minor_units, flag.held.currency_code, language)

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
 
+from dispatcher.core import commands
 from dispatcher.core.formatting import format_choice
 from dispatcher.core.ids import keyed_hash, pack
 from dispatcher.core.redaction import iter_person_ids
@@ -30,6 +32,11 @@ def count_needed_opinions(initial_count: int, opinions: Sequence[pb.ReviewOpinio
 def fits_statement(review: pb.Review, statement: str) -> bool:
     """Return whether a statement can be appended to a review without exceeding the length limit."""
     return len(review.statement) + len(statement) <= MAX_STATEMENT_CHARS
+
+
+def clear_claim(review: pb.Review) -> None:
+    for name in ("claimed_by", "claim_time", "claim_expire_time"):
+        review.ClearField(name)
 
 
 def holds_money(review: pb.Review) -> bool:
@@ -106,6 +113,24 @@ def _iter_offers(state: MarketState) -> Iterator[tuple[str, Sequence[str]]]:
 
 
 # --- Opening a review
+
+
+def build_contest(
+    decision: pb.Decision, reviews: Iterable[pb.Review], person_id: str, statement: str
+) -> commands.ContestDecision:
+    """Return the command that contests a decision, given the reviews that it has had so far."""
+    command = commands.ContestDecision(person_id=person_id, decision=decision, statement=statement)
+    for review in reviews:
+        if review.subject_id != decision.person_id:
+            continue
+
+        # An overturned safety review either dismisses the report or counts its rating, which is a new decision.
+        is_replaced = review.kind == pb.REVIEW_KIND_RATING and review.outcome == pb.REVIEW_OUTCOME_OVERTURNED
+        if review.kind == pb.REVIEW_KIND_CONTEST or is_replaced:
+            command = replace(command, contested_before=True)
+        elif review.outcome == pb.REVIEW_OUTCOME_UPHELD:
+            command = replace(command, upheld=review)
+    return command
 
 
 def open_review(

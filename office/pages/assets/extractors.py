@@ -24,6 +24,7 @@ _ENUMS = (
     pb.DecisionKind,
     pb.Decider,
     pb.ReviewOutcome,
+    pb.PlausibilityCheck,
 )
 # The dot-separated components of decision input names, and the inputs' units.
 _INPUTS = (
@@ -46,11 +47,7 @@ _INPUTS = (
     "threshold",
     "count",
     "time spent",
-    "stop distance",
-    "speed",
     "elapsed",
-    "jobs",
-    "couriers",
 )
 
 

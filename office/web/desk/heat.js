@@ -1,7 +1,7 @@
 // The cell heat map and the map legend.
 import { $, el, showItems } from "/assets/shared/elements.js";
 import { number } from "/assets/shared/formats.js";
-import { gettext } from "/assets/shared/language.js";
+import { gettext, ngettext } from "/assets/shared/language.js";
 import { feature } from "/assets/shared/map.js";
 
 const COUNTED = { couriers: ["free", "to_pickup", "at_pickup", "with_job"], jobs: ["waiting", "taken"] };
@@ -32,8 +32,8 @@ export function heatOf({ cells, surge }, shapes, heat) {
 
 function legendOf(heat, most) {
   if (heat === "surge") return gettext("up to {factor}× the normal price", { factor: number(most / 100) });
-  if (heat === "jobs") return gettext("up to {count} jobs awaiting pickup per area", { count: number(most) });
-  return gettext("up to {count} couriers per area", { count: number(most) });
+  if (heat === "jobs") return ngettext("up to {count} job awaiting pickup per area", "up to {count} jobs awaiting pickup per area", most);
+  return ngettext("up to {count} courier per area", "up to {count} couriers per area", most);
 }
 
 /**

@@ -1,6 +1,6 @@
 // Sections shared by the job and people panels.
 import { ask } from "/assets/shared/calls.js";
-import { attempting, button, el, errorLine, splitExplanation, withWhy } from "/assets/shared/elements.js";
+import { attempting, button, el, errorLine, withWhy } from "/assets/shared/elements.js";
 import { shortTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 
@@ -27,12 +27,12 @@ export async function historyPart(subject) {
       ...entries
         .filter(({ event }) => event !== "change_quoted") // an open edit form gets a quote for every keystroke
         .filter(({ sentence }, place) => sentence !== entries[place - 1]?.sentence)
-        .map(({ time, sentence }) =>
+        .map(({ time, headline, explanation }) =>
           el(
             "li",
             {},
             el("time", { datetime: time, class: "quiet" }, shortTime(time)),
-            withWhy(...splitExplanation(sentence)),
+            withWhy(headline, explanation),
           ),
         ),
     );

@@ -1,14 +1,13 @@
 // The Reviews tab, for cases that a person must decide: the queue, the evidence and the written decision.
 
 import { linkTo } from "/assets/desk/address.js";
-import { nameOf } from "/assets/desk/board.js";
-import { ask, loadNumbers } from "/assets/shared/calls.js";
-import { explained } from "/assets/shared/decision.js";
-import { $, choice, el, errorLine, factList, field } from "/assets/shared/elements.js";
+import { ask, detailOf, loadNumbers, reasonOf } from "/assets/shared/calls.js";
+import { explained, priced } from "/assets/shared/decision.js";
+import { $, attempting, button, choice, el, errorLine, factList, field, table } from "/assets/shared/elements.js";
 import { plainName, when } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
-import { amountAttributes, market, minorUnitsOf } from "/assets/shared/money.js";
-import { jobNumber } from "/assets/shared/names.js";
+import { amountAttributes, market, minorUnitsOf, sum } from "/assets/shared/money.js";
+import { jobNumber, nameOf } from "/assets/shared/names.js";
 import { viewerId } from "/assets/shared/session.js";
 import { write } from "/assets/shared/writes.js";
 
@@ -102,9 +101,33 @@ function ratingOf({ rating }) {
   ];
 }
 
+/** @param {api.PriceLine[]} lines */
+function heldOf(label, lines) {
+  if (!lines) return null;
+  const minorUnits = String(sum(lines.map((line) => BigInt(line.minorUnits ?? 0))));
+  return priced(label, { lines, total: { minorUnits, currencyCode: market.currency.code, digits: market.currency.digits } });
+}
+
+/** @param {api.ClosedReview[]} closed */
+const historyOf = (closed) =>
+  closed &&
+  table(
+    gettext("Earlier reviews of this person"),
+    [gettext("time"), gettext("Statement"), gettext("Result"), gettext("Answer")],
+    closed.map(({ review, sentence }) => [when(review.decideTime), review.statement, sentence, review.answer]),
+  );
+
+const putBack = (reviewId) => write("OversightService/ClaimReview", { reviewerId: viewerId(), reviewId, putBack: true });
+
 /** @param {api.ClaimReviewResponse} response */
-function evidenceOf({ review, decision }) {
-  const parts = [...ratingOf(review), ...(decision ? explained(decision) : [])];
+function evidenceOf({ review, decision, closedReviews }) {
+  const parts = [
+    ...ratingOf(review),
+    heldOf(gettext("Pay under review"), review.heldPay),
+    heldOf(gettext("Charges under review"), review.heldCharges),
+    ...(decision ? explained(decision) : []),
+    historyOf(closedReviews),
+  ].filter(Boolean);
   return el(
     "section",
     { class: "evidence stack", "aria-label": gettext("Evidence") },
@@ -136,14 +159,26 @@ export async function showReview(target) {
         reviewId: review.reviewId,
       });
       claim.remove();
+      statement.textContent = claimed.review.statement;
       problemLine.remove();
       box.append(evidenceOf(claimed), decisionForm(claimed));
       box.querySelector("form select").focus();
     } catch (problem) {
-      problemLine.textContent = problem.message;
+      if (reasonOf(problem) !== "CLAIMS_ANOTHER") {
+        problemLine.textContent = problem.message;
+        return;
+      }
+      const otherId = detailOf(problem, "ErrorInfo").metadata.review_id;
+      const swap = attempting(problemLine, () => putBack(otherId).then(showEvidence));
+      problemLine.replaceChildren(
+        linkTo("review", otherId, gettext("You have already claimed another review.")),
+        " ",
+        button(gettext("Put it back and claim this one"), swap),
+      );
     }
   };
-  const claim = el("button", { type: "button", onclick: showEvidence }, gettext("Claim and view evidence"));
+  const claim = button(gettext("Claim and view evidence"), showEvidence);
+  const statement = el("blockquote", {}, review.statement);
   box.append(
     el(
       "p",
@@ -152,7 +187,7 @@ export async function showReview(target) {
       review.jobId && ". ",
       review.jobId && gettext("About job {job}.", { job: jobNumber(review.jobId) }),
     ),
-    el("blockquote", {}, review.statement),
+    statement,
     claim,
     problemLine,
   );
@@ -211,6 +246,7 @@ function decisionForm({ review, options }) {
       problemLine.textContent = problem.message;
     }
   };
+  const giveUp = () => putBack(review.reviewId).then(() => showReview({ kind: "review", id: review.reviewId }));
   return el(
     "form",
     { onsubmit: decide, "aria-label": gettext("Decision") },
@@ -219,5 +255,6 @@ function decisionForm({ review, options }) {
     field(gettext("Answer"), reason, gettext("The person affected will see this. At least 10 characters.")),
     problemLine,
     el("button", { class: "primary" }, gettext("Decide")),
+    button(gettext("Put back"), attempting(problemLine, giveUp)),
   );
 }

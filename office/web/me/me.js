@@ -295,7 +295,6 @@ async function attempt(action) {
 
 /** @param {api.Decision} summary */
 function row(summary) {
-  const review = summary.review && (summary.review.answer ? gettext("answered") : gettext("appealed"));
   return el(
     "li",
     {},
@@ -303,19 +302,24 @@ function row(summary) {
       "button",
       { type: "button", "data-decision": summary.decisionId, onclick: () => attempt(() => openDecision(summary)) },
       el("span", { class: "sentence" }, ...decision.withQuotations(summary.sentence)),
-      el(
-        "span",
-        { class: "quiet" },
-        [when(summary.time), decision.kindOf(summary), review].filter(Boolean).join(" · "),
-      ),
+      decision.contested(summary),
+      el("span", { class: "quiet" }, `${when(summary.time)} · ${decision.kindOf(summary)}`),
     ),
   );
 }
 
 function drawDecisions() {
-  if (!$("decisions").contains(document.activeElement))
-    // Don't redraw the list while it has keyboard focus.
-    $("decisions").replaceChildren(...[...decisions.values()].map(row));
+  // Keep the rows that have not changed, so that they keep the keyboard focus.
+  const list = $("decisions");
+  const idOf = (item) => item.firstChild.dataset.decision;
+  const shown = new Map([...list.children].map((item) => [idOf(item), item]));
+  const rows = [...decisions.values()].map(row).map((item) => {
+    const old = shown.get(idOf(item));
+    return old?.isEqualNode(item) ? old : item;
+  });
+  for (const item of [...list.children]) if (!rows.includes(item)) item.remove();
+  for (const [place, item] of rows.entries())
+    if (list.children[place] !== item) list.insertBefore(item, list.children[place] ?? null);
   $("more").hidden = !nextPage;
 }
 
@@ -345,9 +349,10 @@ async function loadOlder() {
 
 /** @param {api.Decision} decision */
 async function openDecision({ decisionId }) {
-  const explanation = (await ask("TransparencyService/ExplainDecision", { decisionId })).decision;
+  const explain = async () => (await ask("TransparencyService/ExplainDecision", { decisionId })).decision;
+  const explanation = await explain();
   const form = decision.contestForm(explanation, me, async () => {
-    await loadDecisions();
+    if (decisions.has(decisionId)) decisions.set(decisionId, await explain());
     drawDecisions();
   });
   decision.open(explanation, form ?? el("span"));

@@ -2,7 +2,7 @@
 
 import { attempting, el, errorLine, factList, field, openDialog, table } from "/assets/shared/elements.js";
 import { capital, moment, number, seconds, span, when, words } from "/assets/shared/formats.js";
-import { gettext, translatedName } from "/assets/shared/language.js";
+import { gettext, ngettext } from "/assets/shared/language.js";
 import { currencyOf, money, moneyOf } from "/assets/shared/money.js";
 import { jobNumber, nameInId, nameOf, PERSON_ID } from "/assets/shared/names.js";
 import { write } from "/assets/shared/writes.js";
@@ -37,17 +37,25 @@ const RULES = {
 /** @param {api.DecisionInput} input */
 function valued(input) {
   if (input.amount) return moneyOf(input.amount);
-  return input.unit === "s"
-    ? span(input.value ?? 0)
-    : `${number(input.value ?? 0)} ${translatedName(input.unit ?? "")}`;
+  const { value = 0, unit = "" } = input;
+  if (unit === "s") return span(value);
+  if (unit === "stars") return ngettext("{count} star", "{count} stars", value, { count: number(value) });
+  return ["m", "%"].includes(unit) ? `${number(value)} ${unit}` : number(value); // the label says what is counted
 }
+
+// Labels for the inputs whose names would mislead.
+const INPUTS = {
+  trip_progress: gettext("trip distance without GPS data"),
+  "trip_progress.confirmed": gettext("trip distance that the phone moved"),
+  "trip_progress.elapsed": gettext("time since the pickup"),
+};
 
 const inSeconds = (cost) => `${number(Number(cost ?? 0) / 1000)} s`;
 
 /** Return the label for an input or a cost term. Terms use the same labels as the notice to couriers. */
 function labelOf(path, labels = []) {
   const label = labels.find((term) => path === term.name || path === `cost.${term.name}`)?.label;
-  if (!label) return words(path);
+  if (!label) return INPUTS[path] ?? words(path);
   return path.startsWith("cost.") ? `${gettext("match score")} – ${label}` : label;
 }
 
@@ -108,7 +116,7 @@ function reason(offer, labels) {
  * @param {string} label
  * @param {api.Price} price
  */
-function priced(label, price) {
+export function priced(label, price) {
   if (!price?.total) return null;
   const currency = currencyOf(price.total);
   const rows = (price.lines ?? []).map((line) => [
@@ -124,8 +132,12 @@ function priced(label, price) {
 }
 
 /** @param {api.Decision} decision */
-export const contested = ({ reviewSentence }) =>
-  reviewSentence ? el("p", { class: "notice" }, ...withQuotations(reviewSentence)) : null;
+export function contested({ review, reviewSentence }) {
+  if (!reviewSentence) return null;
+  const isAppeal = review.kind === "REVIEW_KIND_CONTEST" && review.statement;
+  const statement = isAppeal ? [gettext("Appeal:"), " ", el("q", {}, review.statement), " "] : [];
+  return el("span", { class: "review" }, ...statement, ...withQuotations(reviewSentence));
+}
 
 /**
  * Create the form for contesting a decision, or null if it can no longer be contested. ``done()`` runs on success.
@@ -182,7 +194,7 @@ export function explained(decision) {
     inputs(decision.inputs, decision.termLabels),
     priced(gettext("Fare"), decision.fare),
     priced(gettext("Pay"), decision.pay),
-    contested(decision),
+    decision.reviewSentence && el("p", { class: "notice" }, contested(decision)),
   ].filter(Boolean);
 }
 

@@ -2,7 +2,7 @@
 // Only names that the server has already sent to this viewer are available.
 
 // Match the fields that contain server-generated sentences, and the fields that contain a person's ID.
-const SENTENCE = /^(sentence|statement|message|error|effects|obstacles|delays)$/;
+const SENTENCE = /^(sentence|reviewSentence|headline|explanation|statement|message|error|effects|obstacles|delays)$/;
 const PERSON = /^((person|client|courier|subject|rater|operator|reviewer)(Ids?|_id)|claimedBy|decidedByIds)$/;
 // Matches a word that could be an ID, with its leading space and any quotes that an error message puts around it.
 const WORD = /( ?)('?)(\w(?:[\w.:@-]*\w)?)\2/g;

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -9,13 +10,20 @@ from typing import Any
 from dispatcher.core.errors import NotFound, NotYours
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import timestamp_us
+from dispatcher.explain.decisions import explain
+from dispatcher.explain.reviews import describe_option, describe_outcome
+from dispatcher.languages import Language
+from dispatcher.languages.reasons import write_sentences
 from dispatcher.log import lookups
 from dispatcher.market import Market, queries
+from dispatcher.market.shared.review_procedure import holds_money
 from gig.v1 import pb
 from services.calls.call import Call
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.methods.page_tokens import TimeKey, page_by_sequence, page_by_time
 from services.worker.methods.writes import build_command
+
+MAX_CLOSED_REVIEWS = 10
 
 
 def hide_opinions(review: pb.Review) -> pb.Review:
@@ -45,6 +53,36 @@ async def list_decided_reviews(runtime: MarketRuntime, request: pb.ListReviewsRe
     read_rows = partial(lookups.list_reviews, await runtime.wait_for_projections(), runtime.market_id)
     reviews, next_page = await page_by_sequence(read_rows, request.page_size, request.page_token)
     return pb.ListReviewsResponse(reviews=reviews, next_page_token=next_page)
+
+
+def list_names(market: Market, reviews: Iterable[pb.Review]) -> list[pb.Profile]:
+    """Return profiles with only the IDs and display names of the people in reviews."""
+    person_ids = {name for review in reviews for name in (review.subject_id, review.rating.rater_id, review.claimed_by)}
+    names = {person_id: queries.profile(market, person_id).display_name for person_id in sorted(person_ids)}
+    return [pb.Profile(person_id=person_id, display_name=name) for person_id, name in names.items() if name]
+
+
+async def fetch_evidence(runtime: MarketRuntime, review: pb.Review, language: Language) -> pb.ClaimReviewResponse:
+    """Return a claimed review with its options, the decision's explanation and the person's closed reviews."""
+    response = pb.ClaimReviewResponse(review=review, people=list_names(runtime.market, [review]))
+    write_sentences(response.review, language)
+
+    past = await runtime.fetch_past_job(review.job_id) if holds_money(review) and review.job_id else None
+    options = await runtime.read(lambda market: queries.review_options(market, review, past, runtime.clock.now()))
+    for option in options:
+        option.sentence = describe_option(review, option, language)
+    response.options.extend(options)
+
+    pool = await runtime.wait_for_projections()
+    for closed in await lookups.list_closed_reviews(pool, runtime.market_id, review.subject_id, MAX_CLOSED_REVIEWS):
+        write_sentences(closed, language)
+        response.closed_reviews.add(review=closed, sentence=describe_outcome(closed, language))
+
+    found = await lookups.get_decision(pool, runtime.market_id, review.decision_id, review.subject_id)
+    if found is not None:
+        policy = queries.policy(runtime.market)
+        response.decision.CopyFrom(explain(found.event, found.decision_id, review.subject_id, policy, language))
+    return response
 
 
 async def find_conflicts(runtime: MarketRuntime, reviewer_id: str, review_id: str) -> frozenset[str]:

@@ -63,7 +63,7 @@ def build_statement(work: WorkRecords, default_currency: str) -> pb.GetStatement
         lines=[to_statement_line(line) for line in work.lines],
         transfers=[to_statement_line(line) for line in work.transfers],
         total=_to_money(total, currency),
-        jobs=len(work.jobs),
+        jobs=_count_jobs(work),
         tasks=_build_tasks(work),
         engaged_metres=work.engaged_metres,
         tips=_to_money(tips, currency),
@@ -76,6 +76,13 @@ def build_statement(work: WorkRecords, default_currency: str) -> pb.GetStatement
     response.at_pickup.FromTimedelta(spent[AT_PICKUP])
     response.with_job.FromTimedelta(spent[WITH_JOB])
     return response
+
+
+def _count_jobs(work: WorkRecords) -> int:
+    """Count the jobs that the worker was paid for, completed or handed over."""
+    paid_ids = {line.job_id for line in work.lines}
+    done_states = (pb.JOB_STATE_COMPLETED, pb.JOB_STATE_PICKED_UP)
+    return sum(job.job_id in paid_ids or (job.HasField("end_time") and job.state in done_states) for job in work.jobs)
 
 
 def build_handover_part(event: pb.Event) -> pb.Job:
@@ -175,6 +182,7 @@ def _build_job_task(job: pb.Job, earned: int) -> pb.StatementTask:
         pickup_distance_metres=job.pickup_distance_metres,
         trip_distance_metres=job.trip_distance_metres,
         earned_minor_units=saturate(earned),
+        ended_by=job.ended_by,
         **_get_times(job),
     )
     if job.HasField("money"):

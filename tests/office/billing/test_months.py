@@ -162,7 +162,7 @@ async def test_months_equal_the_ledger_and_settled_periods_never_change(coop, on
     ]
     assert by_role == [-ledger.accounts["client"], ledger.accounts["courier"], ledger.accounts["reviewer"]]
     assert sum(one.amounts.tax for one in totals) == ledger.accounts["tax"]
-    assert sum(one.amounts.held for one in totals) == ledger.held.total()
+    assert sum(one.amounts.held for one in totals) == ledger.held.total()  # no step denies a hold
 
 
 # --- Settling

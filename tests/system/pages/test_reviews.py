@@ -77,6 +77,7 @@ async def test_a_courier_takes_held_pay_through_a_denial_and_an_appeal(browser: 
     ):
         await block_large_libraries(me)
         invitation = (await operator.invite("bo", ["courier"])).link
+        await operator.call(pb.SetProfileRequest(person_id="bo", display_name="Bo Berg"))
         await me.goto(invitation)
         await me.get_by_role("heading", name="You are offline").wait_for()
         await me.goto("about:blank")
@@ -93,13 +94,18 @@ async def test_a_courier_takes_held_pay_through_a_denial_and_an_appeal(browser: 
         async def open_entry(text: str) -> None:
             await me.goto(urljoin(invitation, "/me"))
             await me.get_by_text("Decisions about me").click()
-            await me.locator("#decisions").get_by_text(text).click()
+            await me.locator("#decisions").get_by_text(text).first.click()
 
         async def respond(action: str) -> None:
             await me.locator("#contest textarea").fill("My phone was locked.")
             await check_accessible(me)
             await me.get_by_role("button", name=action).click()
             await expect(me.locator("#contested")).to_contain_text("A reviewer will reply by")
+            await me.keyboard.press("Escape")
+
+        async def fetch_held() -> int:
+            month = await operator.call(pb.GetMonthRequest())
+            return sum(total.amounts.held for total in month.totals)
 
         async def decide(reviewer: str, title: str, option: str) -> None:
             async with await browser.new_page() as desk:
@@ -107,6 +113,13 @@ async def test_a_courier_takes_held_pay_through_a_denial_and_an_appeal(browser: 
                 await desk.goto((await operator.invite(reviewer, ["reviewer"])).link)
                 await desk.locator("#review-list").get_by_text(title).click()
                 await desk.get_by_role("button", name="Claim and view evidence").click()
+                await desk.get_by_role("button", name="Put back").click()
+                await desk.get_by_role("button", name="Claim and view evidence").click()
+                await expect(desk.get_by_role("table", name="Pay under review")).to_contain_text(pay)
+                await expect(desk.locator("#review h2")).to_contain_text("Bo Berg")
+                await expect(desk.get_by_role("cell", name=f"Don't pay the {pay}")).to_have_count(
+                    int(title == "Appeal")
+                )
                 await expect(desk.locator("#review blockquote")).to_contain_text("My phone was locked.")
                 label = await desk.locator("#review option", has_text=re.compile(f"^{re.escape(option)}")).inner_text()
                 await desk.get_by_label("Result").select_option(label=label)
@@ -116,9 +129,14 @@ async def test_a_courier_takes_held_pay_through_a_denial_and_an_appeal(browser: 
 
         await open_entry("decide whether you get the money")
         await respond("Give your side")
+        assert await fetch_held() == job.pay.total.minor_units
         await decide("ria", "Payment on hold", f"Don't pay the {pay}")
+        await expect(me.locator("#decisions")).to_contain_text("was put on hold")  # without a reload
+        await expect(me.locator("#decisions")).not_to_contain_text("A reviewer will check")
         await open_entry(f"Your {pay} for job #1 was not paid.")
         await respond("Appeal this decision")
+        await expect(me.locator("#decisions")).to_contain_text("Appeal: My phone was locked.")
+        assert await fetch_held() == 0
         await decide("rob", "Appeal", f"Pay the {pay}")
         await open_entry(f"Your {pay} for job #1 was paid.")
         await expect(me.locator("#decision")).to_contain_text("Your appeal was successful")

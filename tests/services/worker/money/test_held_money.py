@@ -56,6 +56,7 @@ async def test_a_contest_releases_pay_that_a_review_has_refused(pool, postgres, 
                 request_id="contest", person_id="bo", decision_id=flag.decision_id, statement="flat tyre"
             )
         )
+        assert await amounts() == (0, 0, 0, 0, pay)
         await decide(market, "rob", "OVERTURNED")
         assert await amounts() == (pay, 0, pay, 0, 0)
         assert check_ledger(await market.log())[1] == []
