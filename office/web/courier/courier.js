@@ -1,6 +1,8 @@
 // Entry point of the courier's mobile page. It starts with or without a network and shows what to do next.
 
 import * as device from "/assets/courier/device.js";
+import { endedCard, jobsToWrapUp } from "/assets/courier/ended.js";
+import { describeError } from "/assets/courier/errors.js";
 import { missedCard } from "/assets/courier/follow_ups.js";
 import { meetingNotices } from "/assets/courier/meetings.js";
 import {
@@ -17,14 +19,14 @@ import {
 import * as outbox from "/assets/courier/outbox.js";
 import { followStop, metresBetween } from "/assets/courier/places.js";
 import { startAlerts, unsubscribe } from "/assets/courier/push.js";
-import { endedRideCard, updateWaits } from "/assets/courier/rides.js";
+import { updateWaits } from "/assets/courier/rides.js";
 import { reservedVisits, runCard } from "/assets/courier/run.js";
 import * as shift from "/assets/courier/shift.js";
 import { endLabel, laterVisit, updateArrival, visitCard, visitControls, wrongCodeCard } from "/assets/courier/stops.js";
 import { stuckCard } from "/assets/courier/stuck_reports.js";
 import { trackerSection } from "/assets/courier/tracker.js";
 import { visitsOf } from "/assets/courier/visits.js";
-import { inMarket, marketInAddress } from "/assets/shared/calls.js";
+import { inMarket, marketInAddress, wordErrorsWith } from "/assets/shared/calls.js";
 import { openCapacity } from "/assets/shared/capacity.js";
 import {
   $,
@@ -68,6 +70,8 @@ let askedEnRoute;
 // For this long after the last stop, a second tap on its button must not answer a new question.
 const AFTER_STOP_MS = 5000;
 let lastStopMs = -Infinity;
+
+wordErrorsWith(describeError);
 
 // --- shift
 
@@ -145,9 +149,10 @@ function leftovers() {
     .jobsAboard()
     .map(({ number }) => `#${number}`)
     .join(", ");
+  const cash = shift.cashToHandIn();
   return [
     jobs && gettext("You still have goods for {jobs}. Bring them on your next shift, or call an operator.", { jobs }),
-    state.cash > 0 && gettext("Cash to hand in: {amount}", { amount: money(state.cash, state.policy.currency) }),
+    cash > 0 && gettext("Cash to hand in: {amount}", { amount: money(cash, state.policy.currency) }),
   ].filter(Boolean);
 }
 
@@ -200,6 +205,20 @@ function queueText() {
   return gettext("You’re number {number} in the queue at {zone}.", { number, zone: queue.zone });
 }
 
+const unreachableCard = () =>
+  el(
+    "section",
+    { class: "waiting" },
+    el("h2", { class: "address" }, gettext("Waiting for a connection")),
+    el(
+      "p",
+      {},
+      shift.isHourly()
+        ? gettext("Jobs can’t reach you until your phone is connected again.")
+        : gettext("Offers can’t reach you until your phone is connected again."),
+    ),
+  );
+
 const waitingCard = () =>
   el(
     "section",
@@ -245,6 +264,19 @@ const show = (id, ...parts) =>
 const warning = (text) => [text, null, () => el("p", { class: "notice warn" }, text)];
 
 const isOld = ({ time }) => localDate(time) !== localDate(shift.now());
+
+/** Return whether a notice is about earlier work: it is older than the newest job, and concerns no current job. */
+function isSuperseded({ time, jobIds = [] }) {
+  const { jobs = [] } = state.work;
+  return jobs.some(({ assignTime }) => time < epoch(assignTime)) && !jobs.some(({ jobId }) => jobIds.includes(jobId));
+}
+
+function closingText() {
+  if (outbox.isLeavingBlocked()) return gettext("You’re still online. Your shift can’t end until this report is sent.");
+  return state.policy.hasOnlyRides
+    ? gettext("Your shift will end after your last ride.")
+    : gettext("Your shift will end after your last job.");
+}
 
 /** Return a warning if the phone or the server has no usable position. */
 function positionWarning() {
@@ -327,7 +359,8 @@ function drawAlerts(isOnline) {
   const groups = [...Map.groupBy(state.notices, ({ group, text }) => group ?? text).values()];
   // A rejected report needs a phone call, so it stays visible. Between shifts, show at most one other notice.
   const shown = groups.filter(
-    ([notice], index) => notice.tone === "bad" || (!isOld(notice) && (shift.isOnline() || !index)),
+    ([notice], index) =>
+      notice.tone === "bad" || (!isOld(notice) && !isSuperseded(notice) && (shift.isOnline() || !index)),
   );
   const old = groups.filter((group) => !shown.includes(group));
   const [newest, ...older] = shown.map((group) => [group[0].text, group, () => noticeCard(group)]);
@@ -340,13 +373,7 @@ function drawAlerts(isOnline) {
     newest,
     isOnline && positionWarning(),
     isOnline && !isBusy && isSilent() && ["sound", null, () => button(gettext("Turn on offer sounds"), draw)],
-    isOnline &&
-      shift.isClosing() &&
-      warning(
-        state.policy.hasOnlyRides
-          ? gettext("Your shift will end after your last ride.")
-          : gettext("Your shift will end after your last job."),
-      ),
+    isOnline && shift.isClosing() && warning(closingText()),
     state.work.quietSince &&
       warning(
         gettext("No activity since {time}. If your shift is over, go offline.", {
@@ -354,8 +381,8 @@ function drawAlerts(isOnline) {
         }),
       ),
     ...older,
-    old.length > 0 && ["old", old, () => oldNotices(old)],
   );
+  show("old-notices", old.length > 0 && ["old", old, () => oldNotices(old)]);
   const count = outbox.entries.filter(({ method }) => method).length;
   const waiting = ngettext("{count} report is waiting to be sent.", "{count} reports are waiting to be sent.", count);
   const cause = link.status
@@ -366,11 +393,12 @@ function drawAlerts(isOnline) {
   $("unsent").className = link.isAway ? "notice warn" : "quiet";
 }
 
-function drawEarned() {
-  const amount = money(state.tripPay, state.policy.currency);
-  const line = () =>
-    el("p", { class: "notice good job" }, gettext("You earned {amount} on your last trip.", { amount }));
-  show("earned", state.tripPay > 0 && !shift.isHourly() && !state.work.jobs && ["earned", amount, line]);
+/** Show the job that ended last, and collapse the others, because a tour ends many jobs. */
+function drawEnded(jobs) {
+  const [last, ...earlier] = jobs;
+  const summary = ngettext("{count} earlier job", "{count} earlier jobs", earlier.length);
+  const list = () => el("details", { class: "stack" }, el("summary", {}, summary), ...earlier.map(endedCard));
+  show("ended", last && [last.jobId, last, () => endedCard(last)], earlier.length > 0 && ["earlier", earlier, list]);
 }
 
 /** Render the upcoming visits, and return the next one. */
@@ -381,8 +409,9 @@ function drawRoute(isOnline, hasQuestion) {
   const canBeNext = ([stop]) => stops.find(({ jobId }) => jobId === stop.jobId) === stop;
   const [next] = visits;
   const later = visits.filter((visit) => visit !== next || shift.isOnBreak());
+  const waiting = link.isAway ? ["unreachable", null, unreachableCard] : ["waiting", queueText(), waitingCard];
   const idle = isOnline
-    ? ["waiting", queueText(), waitingCard]
+    ? !outbox.isLeavingBlocked() && waiting
     : ["start", [state.policy.vehicles, leftovers()], startCard];
   const missed = (isOnline ? shift.missed() : []).map((stop) => [stop.key, stop, () => missedCard(stop)]);
   if (shift.isOnBreak()) show("now", ["break", null, breakCard]);
@@ -436,6 +465,7 @@ function controls(question, next, isOnline) {
     ];
   if (question?.id && question.id === askedEnRoute) return ["answers in the card", () => el("div")];
   if (question) return [question.id, () => answers(question.subject, problem)];
+  if (outbox.isLeavingBlocked()) return ["leaving", () => el("div")];
   const leave = () => (canKeepGoods() ? goOfflineWithJobs() : goOffline());
   if (isOnline) return ["online", () => button(gettext("Go offline"), attempting(problem, leave), { class: "large" })];
   return ["offline", () => button(gettext("Go online"), attempting(problem, goOnline), { class: "large primary" })];
@@ -486,8 +516,7 @@ function draw() {
     ...toConfirm.map((job) => [job.jobId, [job, Boolean(next)], () => reservationCard(job, Boolean(next))]),
     ...reservationOffers.map((offer) => [offer.offerId, null, () => reservationOfferCard(offer)]),
   );
-  drawEarned();
-  show("ended", ...(question ? [] : shift.endedRides()).map((ride) => [ride.jobId, ride, () => endedRideCard(ride)]));
+  drawEnded(question ? [] : jobsToWrapUp());
   const runs = state.runs.map((run) => reservedVisits(run, reservedJobs));
   show("runs", ...runs.map((visits, day) => visits.length > 0 && [`day ${day}`, visits, () => runCard(day, visits)]));
   show("reserved", ...reservedJobs.filter((job) => !needsConfirmation(job)).map(reserved));

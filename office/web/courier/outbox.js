@@ -15,6 +15,8 @@ const FIRST_PAUSE_MS = 4000;
 const MAX_PAUSE_MS = 120_000;
 // Error codes that mean the market has permanently rejected a request. After any other error, the entry stays queued.
 const FINAL = ["invalid_argument", "failed_precondition", "not_found", "already_exists", "permission_denied"];
+// The error reasons after which the courier has to enter the code again.
+const CODE_ERRORS = ["WRONG_CODE", "TOO_MANY_CODES"];
 const STORE = "records";
 const STATE = "state";
 
@@ -23,7 +25,8 @@ const STATE = "state";
  *
  * `isSent` means that the server has applied the entry. It is kept until the page has read the resulting state, and its
  * request ID makes a resend idempotent. `hasWrongCode` means that it is waiting for the right code, which blocks later
- * entries with the same `jobId`. `tapTime` is when the courier started or ended a shift or break, in server seconds.
+ * entries with the same `jobId`, and `codeError` says why. `tapTime` is when the courier started or ended a shift or
+ * break, in server seconds.
  */
 export let entries = [];
 /**
@@ -232,18 +235,24 @@ async function attempt(entry, refused, hasFailed = stuck.has(entry)) {
     await deliver(entry);
   } catch (problem) {
     const reason = reasonOf(problem);
-    if (reason === "TOO_MANY_CODES") return;
     // Rate limits on positions are short-lived, and the server needs the positions to verify the reports.
     if (entry.positions && problem.status === 429) throw problem;
-    if (!isFinal(entry, problem)) {
+    if (!CODE_ERRORS.includes(reason) && !isFinal(entry, problem)) {
       await readWork(); // if this small request also fails, the entry is not to blame
       return hasFailed ? postpone(entry, problem) : attempt(entry, refused, true);
     }
     stuck.delete(entry);
-    entry.hasWrongCode = reason === "WRONG_CODE";
+    entry.hasWrongCode = CODE_ERRORS.includes(reason);
+    entry.codeError = problem.message;
     if (entry.label) await refused(entry, problem);
     await (entry.hasWrongCode ? keep(entry) : remove([entry]));
   }
+}
+
+/** Return whether a queued end of the shift is waiting for a report that needs the courier's attention. */
+export function isLeavingBlocked() {
+  const leaving = entries.find(({ method, isSent }) => method === "GoOffline" && !isSent);
+  return entries.some((entry) => entry.key < leaving?.key && entry.jobId && (entry.hasWrongCode || stuck.has(entry)));
 }
 
 /** Return whether an entry waits for a wrong code, an in-flight request, a backoff, the pace or an earlier entry. */

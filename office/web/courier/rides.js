@@ -1,28 +1,26 @@
-// Ride-specific parts of the courier's page: rider details, the pickup wait, tolls and the rating afterwards.
+// Ride-specific parts of the courier's page: rider details, the pickup wait and tolls.
 import { confirmAction } from "/assets/courier/offers.js";
-import { courierId, now, report, state, updateRide, usesMeter } from "/assets/courier/shift.js";
+import { courierId, now, report, state, updateJob, usesMeter } from "/assets/courier/shift.js";
 import { describeLoad } from "/assets/shared/amounts.js";
-import { button, choice, el, factList, field, iconButton, openDialog, toast } from "/assets/shared/elements.js";
+import { button, choice, el, field } from "/assets/shared/elements.js";
 import { epoch, shortTime, span } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { amountAttributes, minorUnits, minorUnitsOf, money, moneyOf, sum } from "/assets/shared/money.js";
-import { EXPENSES, ratingForm } from "/assets/shared/ride.js";
+import { EXPENSES } from "/assets/shared/ride.js";
 import { cashAt } from "/assets/shared/stops.js";
 
-/** @import { Ride } from "/assets/courier/shift.js" */
+/** @import { RecentJob } from "/assets/courier/shift.js" */
 /** @import { DescribedStop } from "/assets/courier/visits.js" */
 
-/** @param {Ride} ride */
+/** @param {RecentJob} ride */
 export const rideName = ({ number }) => gettext("Ride #{number}", { number });
 /** @param {api.Expense[]} expenses */
 const totalOf = (expenses) => sum(expenses.map((expense) => minorUnits(expense.minorUnits)));
-/** @param {Ride} ride */
-const expensesFact = ({ expenses }) => [
+/** @param {RecentJob} ride */
+export const expensesFact = ({ expenses }) => [
   gettext("Expenses"),
   expenses && money(totalOf(expenses), state.policy.currency),
 ];
-
-// --- during the ride
 
 /**
  * Return the `factList` rows for a ride's stop.
@@ -78,7 +76,7 @@ export function updateWaits() {
   }
 }
 
-/** @param {Ride} ride */
+/** @param {RecentJob} ride */
 function askForExpense(ride) {
   const { currency, expenses: limits } = state.policy;
   const kinds = Object.entries(EXPENSES).filter(([name]) => limits.some((limit) => limit.kind === name));
@@ -98,7 +96,7 @@ function askForExpense(ride) {
 
     const label = `${rideName(ride)}: ${EXPENSES[expense.kind]} ${money(expense.minorUnits, currency)}`;
     await report("PayService/AddExpense", { courierId, jobId, ...expense }, { jobId, label });
-    await updateRide(jobId, { expenses: [...expenses, expense] });
+    await updateJob(jobId, { expenses: [...expenses, expense] });
   };
   confirmAction(
     gettext("Add a toll or fee"),
@@ -115,44 +113,7 @@ function askForExpense(ride) {
 
 /**
  * Create the button for adding an expense, or return null if the market doesn't reimburse expenses.
- * @param {Ride} ride
+ * @param {RecentJob} ride
  */
 export const expenseButton = (ride) =>
   state.policy.expenses ? button(gettext("Add a toll or fee"), () => askForExpense(ride), { icon: "add" }) : null;
-
-// --- after the ride
-
-/** @param {Ride} ride */
-function askForRating(ride) {
-  const { jobId } = ride;
-  const form = ratingForm(async (rating) => {
-    const label = `${rideName(ride)}: ${gettext("Rating")}`;
-    await report(
-      "RatingService/RateJob",
-      { jobId, rater: "ACTOR_COURIER", raterId: courierId, ...rating },
-      { jobId, label },
-    );
-    await updateRide(jobId, { isRated: true });
-    dialog.close();
-    toast(gettext("Thank you for your rating."));
-  }, state.policy.safetyTag);
-  const dialog = openDialog(gettext("Rate the rider"), form, "narrow");
-}
-
-/**
- * Create the card for a ride that has just ended.
- * @param {Ride} ride
- */
-export function endedRideCard(ride) {
-  const title = gettext("Ride #{number} has ended", { number: ride.number });
-  const canRate = state.policy.hasRatings && !ride.isRated;
-  const close = iconButton("close", gettext("Close"), () => updateRide(ride.jobId, { endedAt: 0 }));
-  return el(
-    "section",
-    { class: "card stack", "aria-label": title },
-    el("div", { class: "title" }, el("h2", {}, title), close),
-    ride.expenses && factList([expensesFact(ride)]),
-    canRate && button(gettext("Rate the rider"), () => askForRating(ride), { icon: "star" }),
-    expenseButton(ride),
-  );
-}

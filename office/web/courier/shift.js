@@ -15,7 +15,7 @@ import {
   showConnection,
   stream,
 } from "/assets/shared/calls.js";
-import { epoch, localDate, seconds, timestamp, useTimeZone } from "/assets/shared/formats.js";
+import { epoch, localDate, minutes, seconds, timestamp, useTimeZone } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { market, minorUnits } from "/assets/shared/money.js";
 import { jobNumber } from "/assets/shared/names.js";
@@ -36,8 +36,13 @@ import {
 import { workedSeconds } from "/assets/shared/timesheet.js";
 import { witness } from "/assets/shared/witness.js";
 
-/** @typedef {api.JobStop & { job: api.Job, jobId: string, key: string }} RouteStop */
-/** @typedef {Pick<api.Job, "jobId" | "number" | "expenses"> & { endedAt?: number, isRated?: boolean }} Ride */
+/** @typedef {api.JobStop & { job: api.Job, jobId: string, key: string, isAway: boolean }} RouteStop */
+/**
+ * A job in progress or one that has just ended. `task` is its entry in the statement: null if the job has gone to
+ * someone else, and undefined until the server has recorded its end.
+ * @typedef {Pick<api.Job, "jobId" | "number" | "kind" | "expenses"> &
+ *   { wasAboard?: boolean, endedAt?: number, isRated?: boolean, task?: api.StatementTask }} RecentJob
+ */
 
 // A stream that was cut by a network change looks the same as an idle one, so reopen it at this interval.
 const STREAM_MS = 120_000;
@@ -49,7 +54,7 @@ const RUN_S = 300;
 const SAME_ACTION_S = 30;
 const SHIFT_ENDINGS = ["INTERVENTION_KIND_END_SHIFT", "INTERVENTION_KIND_HAND_OVER_ROUTE"];
 // How long after a job ends the market still accepts expenses for it.
-const AFTER_RIDE_S = 1800;
+const AFTER_JOB_S = 1800;
 // Increment this when the page can no longer read the state that earlier versions stored on the phone.
 const FORMAT = 2;
 // If a report has no stop ID, these steps apply to the first stop and all others to the last.
@@ -63,14 +68,12 @@ export const state = {
   work: null,
   policy: null,
   earnings: null,
-  /** The pay for the latest ride, delivery or tour, in minor units. */
-  tripPay: 0,
-  /** The cash that the courier still has after a shift, in minor units. */
+  /** The cash posted to the courier after a shift, in minor units. */
   cash: 0,
   /** @type {api.GetRunResponse[]} Today's and tomorrow's itineraries, if the courier has reserved jobs. */
   runs: [],
-  /** @type {Ride[]} Rides with the rider on board, and rides that have just ended. */
-  rides: [],
+  /** @type {RecentJob[]} */
+  recentJobs: [],
   notices: [],
   behindMs: 0,
   resumeToken: "",
@@ -103,7 +106,7 @@ export async function load(id, redraw) {
 
 /** Clear the jobs and notices from the phone. Queued reports are kept, and sent when their courier signs in again. */
 export function forget() {
-  Object.assign(state, { work: null, earnings: null, tripPay: 0, cash: 0, runs: [], rides: [], notices: [] });
+  Object.assign(state, { work: null, earnings: null, cash: 0, runs: [], recentJobs: [], notices: [] });
   return outbox.saveState(state);
 }
 
@@ -129,7 +132,8 @@ function withTaps() {
   }
   for (const { method, request, tapTime } of outbox.entries.filter(({ tapTime }) => tapTime)) {
     shift.isEnding = method === "GoOffline" || (shift.isEnding && method === "SetBreak");
-    if (method === "GoOffline" && jobsAboard().some((job) => isRide(job) || !request.offline.goodsKeeper)) continue;
+    const mustFinish = (job) => isRide(job) || !request.offline.goodsKeeper;
+    if (method === "GoOffline" && (outbox.isLeavingBlocked() || jobsAboard().some(mustFinish))) continue;
     shift.isOn = method !== "GoOffline";
     shift.breakStart = request.onBreak ? tapTime : 0;
     pay(tapTime, shift.isOn && !request.onBreak);
@@ -141,7 +145,7 @@ const hasLeft = () => outbox.entries.some(({ method }) => method === "GoOffline"
 export const breakStart = () => withTaps().breakStart;
 export const isOnBreak = () => breakStart() > 0;
 export const isClosing = () => withTaps().isEnding;
-export const isOnline = () => withTaps().isOn && (!isClosing() || jobsAboard().length > 0);
+export const isOnline = () => withTaps().isOn && (!isClosing() || jobsAboard().length > 0 || outbox.isLeavingBlocked());
 
 /**
  * Apply a queued expense to a job. If the rider pays in the car, it is also added to the cash due.
@@ -209,7 +213,23 @@ export const jobsAboard = () => openJobs().filter(isAboard);
  * @param {api.JobStop} stop
  * @returns {RouteStop}
  */
-const inJob = (job, stop) => ({ ...stop, job, jobId: job.jobId, key: `${job.jobId} ${stop.stopId}` });
+const inJob = (job, stop) => ({
+  ...stop,
+  job,
+  jobId: job.jobId,
+  key: `${job.jobId} ${stop.stopId}`,
+  isAway: stop.purpose === PICKUP && isAwayFromPickup(job),
+});
+
+/**
+ * Return whether the server sees the courier elsewhere after they reported arriving. A rider's limit is stricter.
+ * @param {api.Job} job
+ */
+function isAwayFromPickup({ jobId }) {
+  const { jobs, pickupWaits = [] } = state.work;
+  const isAwayFromRider = jobs.find((job) => job.jobId === jobId).courier?.isAwayFromPickup;
+  return !link.isAway && (isAwayFromRider || pickupWaits.some((wait) => wait.jobId === jobId && wait.isAway));
+}
 
 /** Return the failed stops that the courier can retry, in the same format as openStops. */
 export const missed = () =>
@@ -230,53 +250,58 @@ export function openStops() {
   return stops.filter(({ jobId }) => !returned.includes(jobId));
 }
 
-const isRecent = ({ endedAt }) => now() < endedAt + AFTER_RIDE_S;
+/** @param {RecentJob} job */
+const isRecent = ({ endedAt }) => now() < endedAt + AFTER_JOB_S;
 
-/** Track rides in progress and record when they end, because the server's state omits finished jobs. */
-function noteRides() {
+/** Track the jobs in progress and record when they end, because the server's state omits finished jobs. */
+function noteJobs() {
   const jobs = openJobs();
-  const ended = state.rides
-    .filter((ride) => !jobs.some(({ jobId }) => jobId === ride.jobId))
-    .map((ride) => ({ endedAt: now(), ...ride }));
-  const inCar = jobs.filter((job) => isRide(job) && isAboard(job));
-  state.rides = [
-    ...inCar.map(({ jobId, number, expenses }) => ({ jobId, number, expenses })),
+  const ended = state.recentJobs
+    .filter((recent) => !jobs.some(({ jobId }) => jobId === recent.jobId))
+    .map((recent) => ({ endedAt: now(), ...recent }));
+  state.recentJobs = [
+    ...jobs.map((job) => {
+      const { jobId, number, kind, expenses } = job;
+      return { jobId, number, kind, expenses, wasAboard: isAboard(job) };
+    }),
     ...ended.filter(isRecent),
   ];
 }
 
-/**
- * Add newly earned pay to `tripPay`. A trip lasts until nobody and nothing is on board.
- * @param {api.GetCourierResponse} work
- */
-function notePay(work) {
-  if (!state.work) return;
-  const [wasLoaded, isLoaded] = [state.work, work].map(({ jobs = [] }) => jobs.some(isAboard));
-  const [before, after] = [state.work, work].map(({ courier }) => Number(courier?.shiftPayMinorUnits ?? 0));
-  if (after < before || (!wasLoaded && (isLoaded || after > before))) state.tripPay = 0;
-  if (after > before && state.work.jobs) state.tripPay += after - before;
-}
-
-/** Return the rides that have just ended, newest first. */
-export const endedRides = () => state.rides.filter(isRecent);
+/** Return the jobs that have just ended, newest first. A job whose code was rejected has not ended. */
+export const endedJobs = () =>
+  state.recentJobs.filter(
+    (job) => isRecent(job) && !outbox.entries.some(({ jobId, hasWrongCode }) => hasWrongCode && jobId === job.jobId),
+  );
 
 /**
- * Update the locally stored record of a ride.
- * @param {Partial<Ride>} change
+ * Update the locally stored record of a job.
+ * @param {Partial<RecentJob>} change
  */
-export async function updateRide(jobId, change) {
-  state.rides = state.rides.map((ride) => (ride.jobId === jobId ? { ...ride, ...change } : ride));
+export async function updateJob(jobId, change) {
+  state.recentJobs = state.recentJobs.map((job) => (job.jobId === jobId ? { ...job, ...change } : job));
   await outbox.saveState(state);
   changed();
 }
+
+/**
+ * Return whether a job was cancelled. After pickup, an operator's cancellation is recorded as a failure.
+ * @param {api.StatementTask} [task]
+ */
+export const isCancelled = (task) =>
+  task?.outcome === "cancelled" || (task?.outcome === "failed" && task.endedBy === "ACTOR_OPERATOR");
+
+/** Return the cash that the courier has, including any in reports that await an operator, in minor units. */
+export const cashToHandIn = () => state.cash + Number(state.work.unpostedCashMinorUnits ?? 0);
 
 // --- notices
 
 /**
  * Show a notice until the courier dismisses it. `tone` is a badge tone, and `decisionId` is the related decision, if
- * any. `jobIds` and `cause` are the topics used to group it with other notices about the same action.
+ * any. `jobIds` and `cause` are the topics used to group it with other notices about the same action. `lostJobId` is the
+ * job whose loss it reports.
  */
-function notify(text, tone = "info", { decisionId = "", jobIds = [], cause = "" } = {}) {
+function notify(text, tone = "info", { decisionId = "", jobIds = [], cause = "", lostJobId = "" } = {}) {
   const topics = [...jobIds, cause].filter(Boolean);
   const related = state.notices
     .filter((notice) => now() - notice.time < SAME_ACTION_S && notice.topics?.some((topic) => topics.includes(topic)))
@@ -284,7 +309,7 @@ function notify(text, tone = "info", { decisionId = "", jobIds = [], cause = "" 
   const group = requestId();
   const others = state.notices.filter((notice) => notice.text !== text);
   for (const notice of others) if (related.includes(notice.group)) notice.group = group;
-  state.notices = [{ text, tone, decisionId, jobIds, topics, group, time: now() }, ...others];
+  state.notices = [{ text, tone, decisionId, jobIds, lostJobId, topics, group, time: now() }, ...others];
 }
 
 export async function dismiss(...texts) {
@@ -314,8 +339,51 @@ function topicsOf({ jobId, intervention }) {
   return jobIds ? { jobIds, cause: `${kind} ${reason}` } : {};
 }
 
+/** Explain why a report on a job needs an operator. */
+async function describeWaitingReport(jobId) {
+  /** @type {api.GetStatementResponse} */
+  const { tasks } = await ask(
+    "PayService/GetStatement",
+    { workerId: courierId, jobId },
+    AbortSignal.timeout(EXPLANATION_MS),
+  ).catch(() => ({}));
+  const job = jobNumber(jobId);
+  return tasks?.some(isCancelled)
+    ? gettext("Job {job} was cancelled, so an operator needs to review your report.", { job })
+    : gettext("Job {job} was changed or reassigned, so an operator needs to review your report.", { job });
+}
+
+/**
+ * Return a notice's text in the page's language, or the server's English text if the page cannot word it.
+ * @param {api.Notice} notice
+ */
+function textOf({ text, loss, jobId, nudge }) {
+  if (nudge)
+    return gettext("Surge is {percent} % about {duration} away. There’s no penalty for staying put.", {
+      percent: nudge.multiplierPercent,
+      duration: minutes(Math.max(seconds(nudge.travelDuration), 60)),
+    });
+  if (!loss) return text;
+  const job = jobNumber(jobId);
+  return {
+    JOB_LOSS_RESERVATION_CANCELLED: gettext("Job {job}, which you had reserved, was cancelled.", { job }),
+    JOB_LOSS_RESERVATION_CHANGED: gettext(
+      "Job {job}, which you had reserved, has changed. You no longer have to do it.",
+      { job },
+    ),
+    JOB_LOSS_RESERVATION_UNASSIGNED: gettext("Job {job} is no longer reserved for you. This won’t count against you.", {
+      job,
+    }),
+    JOB_LOSS_NO_ROOM: gettext(
+      "Job {job} no longer fits in your vehicle, so it was unassigned. This won’t count against you.",
+      { job },
+    ),
+  }[loss];
+}
+
 /** @param {api.Notice} notice */
-async function showNotice({ text, kind, decisionId, device, waitingReportJobId, jobId = waitingReportJobId }) {
+async function showNotice(notice) {
+  const { kind, decisionId, device, waitingReportJobId, jobId = waitingReportJobId } = notice;
   if (device?.trouble === "DEVICE_TROUBLE_OTHER_PHONE")
     notify(gettext("Your account was used on another phone. If that wasn’t you, call an operator."), "warn");
   if (device) return; // GetCourier already reports a stale position
@@ -326,10 +394,7 @@ async function showNotice({ text, kind, decisionId, device, waitingReportJobId, 
   // The assignment card already shows who chose the courier.
   if (isHourly() && decision?.intervention?.mode === "ASSIGNMENT_MODE_OFFER") return;
   if (jobId) await loadNumbers([jobId]);
-  const job = jobNumber(jobId);
-  const plain = waitingReportJobId
-    ? gettext("Job {job} was changed or reassigned, so an operator needs to review your report.", { job })
-    : text;
+  const plain = waitingReportJobId ? await describeWaitingReport(jobId) : textOf(notice);
   const sentence = decision && !decision.review && !decision.rating ? decision.sentence : plain;
   notify(sentence, "info", waitingReportJobId ? {} : { decisionId, ...topicsOf(decision ?? { jobId }) });
 }
@@ -371,7 +436,7 @@ function lossOf(job) {
  * @param {api.Job} job
  */
 function noteCancelled(job) {
-  const notice = state.notices.find(({ text }) => text === lossOf(job));
+  const notice = state.notices.find(({ lostJobId }) => lostJobId === job.jobId);
   cancelled.add(job.jobId);
   if (notice) notice.text = lossOf(job);
 }
@@ -391,7 +456,7 @@ function showLosses(work, sent) {
       sent.some((entry) => entry.jobId === jobId && entry.effect === "ends job")
     )
       continue;
-    notify(lossOf({ jobId, number, kind }), "warn", { jobIds: [jobId], cause });
+    notify(lossOf({ jobId, number, kind }), "warn", { jobIds: [jobId], cause, lostJobId: jobId });
   }
   if (isOnShift() && !isClosing() && work.courier?.state === "COURIER_STATE_OFFLINE")
     notify(gettext("Your shift has ended. Go online to start a new one."), "warn", { cause });
@@ -410,13 +475,10 @@ function showChanges({ jobs = [], reservedJobs = [] }) {
 function showRefusal({ hasWrongCode, label, method }, problem) {
   if (hasWrongCode || method === "GoOffline") return; // the shift has ended or is ending anyway, as requested
   if (method === "ChooseNextStop") return notify(`${label}: ${problem.message}`, "warn");
-  notify(
-    gettext("Your report “{report}” was rejected: {reason}. If you did the work, call an operator.", {
-      report: label,
-      reason: problem.message,
-    }),
-    "bad",
-  );
+  const text = gettext("Your report “{report}” was rejected. If you did the work, call an operator.", {
+    report: label,
+  });
+  notify(`${text}\n${problem.message}`, "bad");
   return outbox.saveState(state);
 }
 
@@ -428,16 +490,20 @@ let welcomes = 0;
 // In a large market, the window over which couriers stagger their reconnections after an outage.
 let reconnectWindowMs = 0;
 
-/** Fetch today's earnings if they may have changed. */
+/** Fetch today's earnings, and the outcome and pay of each recent job, if they may have changed. */
 async function readEarnings() {
   const date = localDate(now());
-  const { jobsCompleted, shiftPayMinorUnits, state: phase } = state.work.courier ?? {};
-  const after = [date, jobsCompleted, shiftPayMinorUnits, phase, isHourly(), state.notices[0]?.time, welcomes].join();
+  const { jobsCompleted, shiftPayMinorUnits, state: phase, jobIds = [] } = state.work.courier ?? {};
+  const work = [jobsCompleted, shiftPayMinorUnits, phase, jobIds, state.work.unpostedCashMinorUnits];
+  const after = [date, work, isHourly(), state.notices[0]?.time, welcomes].join();
   if (after === earningsAfter) return;
   /** @type {api.CalendarPeriod} */
   const period = { date, length: "PERIOD_LENGTH_DAY" };
   const statement = await ask("PayService/GetStatement", { workerId: courierId, period });
   state.earnings = statement.total;
+  // After midnight, a job keeps its entry from yesterday's statement.
+  for (const job of state.recentJobs.filter(({ jobId, endedAt }) => endedAt && !jobIds.includes(jobId)))
+    job.task = statement.tasks?.findLast(({ jobId }) => jobId === job.jobId) ?? job.task ?? null;
   if (!isSimulated) witness(statement);
   if (isHourly()) {
     const { rows = [] } = await ask("PayService/GetTimesheet", { courierId });
@@ -500,11 +566,10 @@ async function readState() {
   await Promise.all([labelHandovers(work.jobs ?? []), ...rides.flatMap(({ stops }) => stops).map(labelStop)]);
   showLosses(work, sent);
   showChanges(work);
-  notePay(work);
   state.work = work;
   market.time = now();
   await outbox.saveState(state, sent);
-  noteRides();
+  noteJobs();
   for (const { offerId, interventionDecisionId } of [work.offer ?? [], work.reservationOffers ?? []].flat()) {
     if (!reasons.has(offerId))
       explained(interventionDecisionId ?? offerId).then((decision) => {
@@ -563,7 +628,7 @@ export function sync() {
  */
 export async function report(method, request, about) {
   await outbox.add(method, request, about);
-  noteRides();
+  noteJobs();
   changed();
   sync();
   await outbox.saveState(state);
@@ -606,7 +671,8 @@ async function receive({ number, welcome, notice, offerClosed, job }) {
   if (notice) await showNotice(notice);
   if (offerClosed) showClosed(offerClosed);
   if (job) outbox.resetPace();
-  if (job?.state === "JOB_STATE_CANCELLED") noteCancelled(job);
+  const isEndedByDesk = job?.state === "JOB_STATE_FAILED" && job.endedBy === "ACTOR_OPERATOR";
+  if (job?.state === "JOB_STATE_CANCELLED" || isEndedByDesk) noteCancelled(job);
   state.lastReceived = number ?? state.lastReceived;
   sync();
 }

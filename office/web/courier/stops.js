@@ -45,7 +45,7 @@ const ARRIVAL = ["ARRIVED", gettext("Arrived")];
 // The keys of the pickups that the courier has unticked in a visit's checklist.
 const notReady = new Set();
 
-/** @param {RouteStop} stop */
+/** @param {{ job: Pick<api.Job, "jobId" | "kind" | "number"> }} stop */
 export const jobName = ({ job }) => (isRide(job) ? rideName(job) : gettext("Job #{number}", { number: job.number }));
 const visitName = (visit) =>
   visit.length > 1 ? ngettext("{count} job", "{count} jobs", visit.length) : jobName(visit[0]);
@@ -417,7 +417,7 @@ function windowOf({ after, before }) {
 const goodsOf = ({ job }) => job.items?.map(({ title, quantity = 1 }) => `${quantity} × ${title}`);
 
 /** @param {DescribedStop} stop */
-const waitsForRider = (stop) => stop.isRide && stop.isPickup && stop.hasArrived;
+const waitsForRider = (stop) => stop.isRide && stop.isPickup && stop.hasArrived && !stop.isAway;
 
 /** @param {DescribedStop} stop */
 function factsOf(stop) {
@@ -443,7 +443,8 @@ const arrival = el("strong");
  */
 export function updateArrival({ jobId, stopId, arriveTime }) {
   const job = state.work.jobs.find((held) => held.jobId === jobId);
-  const eta = !link.isAway && !arriveTime && etaOf(job, stopOf(job, stopId));
+  const isOnTheWay = !arriveTime || job.courier?.isAwayFromPickup;
+  const eta = !link.isAway && isOnTheWay && etaOf(job, stopOf(job, stopId));
   arrival.textContent = eta ? gettext("Arrive at {time}", { time: shortTime(eta) }) : "";
 }
 
@@ -504,12 +505,14 @@ export function visitCard(visit) {
   );
   if (instructions) card.append(el("p", { class: "notice info" }, instructions));
   const parts = [
+    stop.isAway &&
+      el("p", { class: "notice warn" }, gettext("You don’t seem to be at the pickup. Waiting only counts there.")),
     isAlone && !usesMeter(stop.job) && cashNotice(stop),
     isAlone && waitsForRider(stop) && waitLine(stop),
     factList(facts),
     goods && goodsList(goods),
     stopButtons(stop, phone),
-    !stop.hasArrived && stopMap,
+    (!stop.hasArrived || stop.isAway) && stopMap,
     stop.isRide && stop.job.state === "JOB_STATE_PICKED_UP" && expenseButton(stop.job),
   ];
   card.append(...parts.filter(Boolean));
@@ -589,14 +592,15 @@ export function laterVisit(visit, choose) {
 }
 
 /** Create the card for a report whose code the server rejected. */
-export function wrongCodeCard({ key, label, phone }) {
+export function wrongCodeCard({ key, label, phone, codeError = "" }) {
   const code = codeField();
   const problem = errorLine();
+  problem.textContent = codeError;
   const entry = () => outbox.entries.find((candidate) => candidate.key === key);
   const onsubmit = attempting(problem, async () => {
     await outbox.correctCode(entry(), code.read());
     await sync();
-    if (entry()?.hasWrongCode) throw new Error(gettext("That code is also incorrect."));
+    if (entry()?.hasWrongCode) throw new Error(entry().codeError);
   });
   const discard = attempting(problem, async () => {
     await outbox.discard(entry());

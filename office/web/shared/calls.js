@@ -21,6 +21,13 @@ export const onRefusal = (check) => {
   checkViewer = check;
 };
 
+let describeError = (body) => body.message;
+
+/** Register ``describe(body)`` to word the server's errors, whose own messages are in English. */
+export const wordErrorsWith = (describe) => {
+  describeError = describe;
+};
+
 let role = "";
 
 /** Set the role in which all requests are made. If the name is empty, the server chooses the role. */
@@ -183,7 +190,7 @@ export async function readResponse(response) {
   await withNames({ body });
   // A proxy or a captive portal may return its own HTML page with status 200.
   if (!response.ok || response.headers.get("Content-Type")?.startsWith("text/html"))
-    throw Object.assign(new Error(body.message || `HTTP ${response.status}`), {
+    throw Object.assign(new Error(describeError(body) || `HTTP ${response.status}`), {
       status: response.status,
       code: body.code,
       details: body.details ?? [],

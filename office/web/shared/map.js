@@ -10,6 +10,8 @@ const NEAR_ZOOM = 15.5;
 const ZONES_ZOOM = 12;
 // The minimum distance between pin centres after overlapping pins are spread out, in pixels.
 const PIN_SPACING = 32;
+// The margin that keeps a pin clear of the zoom buttons, in pixels.
+const CONTROLS_MARGIN = 80;
 const GOLDEN_ANGLE = Math.PI * (3 - Math.sqrt(5));
 let library = null;
 
@@ -242,7 +244,8 @@ export class StreetMap {
   /** Fit the view to ``positions``. With ``keepsContext``, a map without streets stays zoomed out to show its zones. */
   fit(positions, padding = 48, keepsContext = false) {
     const maxZoom = keepsContext && !this.#base.tiles ? ZONES_ZOOM : NEAR_ZOOM;
-    this.#show(extentOf([positions.map(coordinates)]), padding, maxZoom);
+    const margins = { top: padding, bottom: padding, left: padding, right: Math.max(padding, CONTROLS_MARGIN) };
+    this.#show(extentOf([positions.map(coordinates)]), margins, maxZoom);
   }
 
   /** Fit the view to the zones, or to the whole base map if there are no zones. */

@@ -81,14 +81,15 @@ export const findSafetyTag = (ratings) =>
  * Create the rating form. The comment field and the submit button appear once a star rating is selected.
  * @param {(rating: { stars: number, comment: string, tags?: string[] }) => Promise<unknown>} send
  * @param {string} [safetyTag] Without it, the form does not offer a safety report.
+ * @param {boolean} [isReport] Whether the form opens as a safety report.
  */
-export function ratingForm(send, safetyTag) {
-  const unsafe = el("input", { type: "checkbox" });
+export function ratingForm(send, safetyTag, isReport = false) {
+  const unsafe = el("input", { type: "checkbox", checked: isReport });
   const comment = el("textarea", { rows: 2, maxlength: 1000 });
   const error = errorLine();
   const rest = el(
     "div",
-    { class: "stack", hidden: true },
+    { class: "stack", hidden: !isReport },
     field(gettext("Comment (optional)"), comment),
     safetyTag && el("label", { class: "check" }, unsafe, gettext("Report a safety problem to a reviewer")),
     error,
@@ -101,7 +102,12 @@ export function ratingForm(send, safetyTag) {
       rest.hidden = false;
     };
     const label = ngettext("{count} star", "{count} stars", count);
-    return el("label", {}, el("input", { type: "radio", name: "stars", "aria-label": label, onchange }), icon("star"));
+    return el(
+      "label",
+      {},
+      el("input", { type: "radio", name: "stars", required: true, "aria-label": label, onchange }),
+      icon("star"),
+    );
   };
   return el(
     "form",

@@ -117,6 +117,15 @@ class Shift:
         await self.phone.accept()
         return job
 
+    async def accepted_ride(self, **more: Any) -> Job:
+        """Go online in a car, and accept a new ride."""
+        await self.phone.go_online("Car")
+        spec = ride(place(self.latitude, 1, "7 High Street"), place(self.latitude + TRIP_DEGREES, 1, "Clinic"))
+        spec.MergeFrom(JobSpec(**more))
+        job = await self.shop.place(spec)
+        await self.phone.accept()
+        return job
+
     async def assigned(self, **more: Any) -> Job:
         """Place a delivery, and let the operator assign it."""
         job = await self.order(**more)
@@ -264,8 +273,16 @@ async def test_a_courier_delivers_a_job_from_the_invitation_to_the_earnings(shif
     await phone.do_next_stop()
     done = await shift.result(job)
     assert (done.state, done.money.held_minor_units) == (pb.JOB_STATE_COMPLETED, 0)
-    for place_on_page in ("#earnings", "#earned"):
+    for place_on_page in ("#earnings", "#ended"):
         await expect(page.locator(place_on_page)).to_contain_text(dollars(done.money.pay_minor_units))
+
+    await shift.shop.rate(job, 2)
+    await page.get_by_role("button", name="Rate this delivery").tap()
+    await page.get_by_label("4 stars").check()
+    await phone.tap(page.get_by_role("button", name="Send rating"))
+    await phone.all_sent()
+    received = await shift.operator.call(pb.ListRatingsRequest(person_id=shift.courier_id))
+    assert [rating.stars for rating in received.ratings] == [2]
 
     await phone.tap(phone.button("Go offline"))
     await phone.all_sent()
@@ -473,6 +490,118 @@ async def test_a_wrong_code_holds_the_later_reports_until_it_is_corrected(shift:
     assert signature.convert("L").getextrema() == (0, 255)
 
 
+async def test_a_wrong_code_keeps_the_shift_open_and_too_many_keep_the_card(shift: Shift) -> None:
+    phone = shift.phone
+    job = await shift.accepted(proof="PROOF_KIND_CODE")
+    wrong_code = f"{(int(job.stops[-1].code) + 1) % 10**6:06}"
+    await phone.do_next_stop()
+    await phone.do_next_stop(wrong_code)
+    form = phone.page.get_by_role("form", name="Wrong code")
+    await expect(form).to_be_visible()
+    await phone.tap(phone.button("Go offline"))
+    await expect(phone.alerts).to_contain_text("You’re still online")
+    await expect(phone.page.locator("#main")).not_to_contain_text(re.compile("You are offline|has ended"))
+
+    for error in [*["That code is incorrect."] * 4, "Too many tries. Wait a minute."]:
+        await form.get_by_label("Code").fill(wrong_code)
+        async with phone.page.expect_response("**/ReportProgress"):
+            await form.get_by_role("button", name="Send again").tap()
+        await expect(form.get_by_role("alert")).to_have_text(error)
+
+
+async def test_an_ended_job_shows_its_own_pay_and_offers_a_safety_report(shift: Shift) -> None:
+    phone = shift.phone
+    page = phone.page
+    job = await shift.accepted()
+    await phone.do_next_stop()
+    await phone.button("Problem").tap()  # without moving, so the pay is held
+    await page.get_by_label("I no longer have the goods").check()
+    await page.get_by_label("What happened?").fill("left at the bakery")
+    await phone.tap(page.get_by_role("button", name="Report", exact=True))
+    held = (await shift.result(job)).money.held_minor_units
+    card = page.get_by_role("region", name=f"Job #{job.number} has ended")
+    await expect(card).to_contain_text(f"Held for review{dollars(held)}")
+    await expect(card).not_to_contain_text("You earned")
+    await expect(phone.alerts).not_to_be_empty()
+
+    unpaid = await shift.order()
+    await phone.accept()
+    await expect(phone.stop).to_be_visible()
+    await expect(phone.alerts).to_be_empty()
+    await expect(page.locator("#old-notices")).to_contain_text("earlier notice")
+    await page.wait_for_timeout(2500)
+    await phone.arrive()
+    await phone.all_sent()
+    kind = pb.INTERVENTION_KIND_CANCEL_JOB
+    await shift.operator.intervene(kind, "a dispute", job_ids=[unpaid.job_id], fault="FAULT_COURIER")
+    card = page.get_by_role("region", name=f"Job #{unpaid.number} was cancelled")
+    await expect(card).to_be_visible()
+    await card.get_by_role("button", name="Report a safety problem").tap()
+    await expect(card).not_to_contain_text("$")
+    await page.get_by_label("1 star").check()
+    await phone.tap(page.get_by_role("button", name="Send rating"))
+    await phone.all_sent()
+    reviews = await shift.operator.call(pb.ListReviewsRequest())
+    assert unpaid.job_id in [review.job_id for review in reviews.reviews if review.kind == pb.REVIEW_KIND_RATING]
+
+
+@pytest.mark.parametrize("is_pickup_known", [True, False])
+async def test_cash_for_a_ride_cancelled_without_a_network_is_counted(shift: Shift, is_pickup_known: bool) -> None:
+    phone = shift.phone
+    job = await shift.accepted_ride(pays_cash=True)
+    if not is_pickup_known:
+        await phone.lose_network()
+    await phone.arrive()
+    await phone.tap(phone.button("Rider is in the car"))
+    if is_pickup_known:
+        await phone.all_sent()
+        await phone.lose_network()
+    await shift.operator.intervene(pb.INTERVENTION_KIND_CANCEL_JOB, "no contact", job_ids=[job.job_id])
+    await phone.do_next_stop()
+    await expect(phone.page.locator("#now")).to_contain_text("Offers can’t reach you")
+
+    await phone.regain_network()
+    await expect(phone.alerts).to_contain_text(f"Job #{job.number} was cancelled, so an operator needs to review")
+    await phone.tap(phone.button("Go offline"))
+    cash = f"Cash to hand in: {dollars(job.fare.total.minor_units)}"
+    await expect(phone.page.locator("#now")).to_contain_text(cash)
+
+    await shift.operator.intervene(pb.INTERVENTION_KIND_ACCEPT_REPORT, "as reported", job_ids=[job.job_id])
+    async with phone.page.expect_response("**/GetAccount"):
+        await phone.page.reload()
+    await expect(phone.page.locator("#now")).to_contain_text(cash)
+
+
+@pytest.mark.parametrize("is_ride", [True, False])
+async def test_an_arrival_far_from_the_pickup_keeps_the_map(shift: Shift, is_ride: bool) -> None:
+    phone = shift.phone
+    await phone.move_to((shift.latitude - 0.0054, 1))
+    await (shift.accepted_ride() if is_ride else shift.accepted())
+    await phone.tap(phone.button("Arrived"))
+    await expect(phone.stop).to_contain_text("You don’t seem to be at the pickup")
+    await expect(phone.stop.locator(".pin")).to_have_count(2)
+    await expect(phone.stop).not_to_contain_text("no-show")
+    if is_ride:
+        await expect(phone.stop).to_contain_text("Arrive at")
+
+
+async def test_the_servers_errors_are_in_the_couriers_language(shift: Shift) -> None:
+    page = shift.phone.page
+    messages = {"You’re already online.": "Déjà en ligne."}
+    await page.context.route("**/messages.fr.json", lambda route: route.fulfill(json=messages))
+    await expect(shift.phone.button("Go online")).to_be_visible()
+    await page.evaluate("localStorage.setItem('language', 'fr')")
+    await page.reload()
+
+    async def go_online_twice(route: Route) -> None:
+        await route.fetch(post_data=route.request.post_data_json | {"requestId": "another-phone"})
+        await route.continue_()
+
+    await page.route("**/GoOnline", go_online_twice)
+    await page.locator("#controls button").tap()
+    await expect(page.locator("#problem")).to_have_text("Déjà en ligne.")
+
+
 async def test_a_courier_learns_of_a_job_that_was_taken_away_and_that_the_report_waits(shift: Shift) -> None:
     phone = shift.phone
     job = await shift.accepted()
@@ -484,7 +613,7 @@ async def test_a_courier_learns_of_a_job_that_was_taken_away_and_that_the_report
     await expect(phone.alerts).to_contain_text(f"An operator cancelled job #{job.number}.")
     await phone.page.reload()
     await expect(phone.alerts).to_contain_text("the shop is closed")
-    await expect(phone.alerts).to_contain_text(f"Job #{job.number} was changed or reassigned")
+    await expect(phone.alerts).to_contain_text(f"Job #{job.number} was cancelled, so an operator needs to review")
     await expect(phone.stop).to_be_hidden()
 
     other = await shift.order()
