@@ -53,6 +53,16 @@ const WORDS = {
     map: gettext("Map showing your ride and driver"),
   },
 };
+const PROBLEMS = {
+  DELIVERY_PROBLEM_NOBODY_THERE: gettext("Nobody was there to take it."),
+  DELIVERY_PROBLEM_CALLED_OFF: gettext("The delivery was called off."),
+  DELIVERY_PROBLEM_OTHER: gettext("The courier couldn’t hand it over."),
+};
+const FOLLOW_UPS = {
+  DELIVERY_FOLLOW_UP_SECOND_ATTEMPT: gettext("Your courier will try again."),
+  DELIVERY_FOLLOW_UP_RETURNING: gettext("It’s going back to the sender."),
+  DELIVERY_FOLLOW_UP_RETURNED: gettext("It was returned to the sender."),
+};
 
 const stateOf = (job) => job.state.replace("JOB_STATE_", "");
 // Skip unchanged text, because screen readers announce every write to a live region.
@@ -76,9 +86,17 @@ async function track(rating = {}) {
 const readiness = ({ expectedReadyTime }) =>
   expectedReadyTime && gettext("Your order should be ready around {time}", { time: shortTime(expectedReadyTime) });
 
-/** Return the headline for a job that is waiting for its tour or its goods, if that is the case. */
-function waitingHeadline(job) {
+/** Return why a delivery has failed and what happens next, or an empty string. */
+function problemText({ problem, followUp, isAtDoor }) {
+  if (!problem || isAtDoor) return "";
+  return `${PROBLEMS[problem]} ${FOLLOW_UPS[followUp] ?? gettext("No further attempt is planned.")}`;
+}
+
+/** Return the headline for a job whose state alone would be misleading, if that is the case. */
+function specialHeadline(job) {
+  if (job.isAtDoor) return gettext("At your door");
   if (job.isKept) return gettext("Your order will go out on the next delivery run");
+  if (job.problem && stateOf(job) === "PICKED_UP") return gettext("Your order hasn’t been delivered yet");
   if (REACHED[stateOf(job)] !== 1) return undefined;
   if (job.promiseTime) return gettext("Your parcel will arrive by {time}", { time: shortTime(job.promiseTime) });
   return readiness(job);
@@ -177,7 +195,8 @@ function show(job) {
   useTimeZone(job.timeZone || "UTC");
   market.time = epoch(job.time);
   $("sender").replaceChildren(job.marketName || words.title, " ", el("span", {}, `#${job.number}`));
-  write("headline", waitingHeadline(job) ?? words[state]);
+  write("headline", specialHeadline(job) ?? words[state]);
+  write("reason", problemText(job));
   const timesOf = job.pickup ? pickupTimes : dropoffTimes;
   const [time, caption] = job.shortage ? ["", words[job.shortage]] : timesOf(job);
   write("eta", time);

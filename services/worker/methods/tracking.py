@@ -19,12 +19,15 @@ from dispatcher.market import Market, queries
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import compute_due_at, compute_fare_paid
 from dispatcher.market.job_model.stops import (
+    DROPOFF_ID,
     FIRST,
     LAST,
     PARCEL,
     RETURN,
+    SECOND_ATTEMPT,
     due_pickup_us,
     get_dropoff,
+    is_returning,
     open_stops,
     ready_us,
 )
@@ -126,6 +129,8 @@ class Tracker:
             tracking.end_time.CopyFrom(job.end_time)
             if is_ride and _does_rider_pay(job, tracking.client_name):
                 _add_bill(tracking, job)
+        if not is_ride and stop.state != pb.STOP_STATE_SERVED:
+            _add_problem(tracking, job, stop)
         if stop.purpose == RETURN or (stop.state == pb.STOP_STATE_FAILED and not is_last):
             tracking.state = lifecycle.FAILED
             return tracking
@@ -166,7 +171,10 @@ class Tracker:
                 tracking.state = lifecycle.ASSIGNED
         if is_ride and job.stops[FIRST].state == pb.STOP_STATE_OPEN:
             _add_pickup(tracking, job, None if view is None else view.courier, forecast, now_us)
-        _add_times(tracking, job, forecast, eta_us, now_us)
+        if not is_ride and stop.HasField("arrive_time"):
+            tracking.is_at_door = not queries.is_away_from(market, stop, self._runtime.positions.seen(job.courier_id))
+        if not tracking.is_at_door:
+            _add_times(tracking, job, forecast, eta_us, now_us)
         return tracking
 
 
@@ -198,6 +206,30 @@ def _add_bill(tracking: pb.Tracking, job: pb.Job) -> None:
     tracking.fare.total.digits = get_currency_digits(job.fare.total.currency_code)
     tracking.expenses.extend(job.expenses)
     _RIDER_MONEY_MASK.MergeMessage(job.money, tracking.money)
+
+
+def _add_problem(tracking: pb.Tracking, job: pb.Job, stop: pb.JobStop) -> None:
+    """Add why a delivery has failed so far, and what happens next. ``stop`` is the latest attempt at the drop-off."""
+    attempts = [other for other in job.stops if DROPOFF_ID in (other.stop_id, other.first_attempt_id)]
+    failed = [attempt for attempt in attempts if attempt.state == pb.STOP_STATE_FAILED]
+    if not (failed or is_returning(job) or job.state == lifecycle.FAILED):
+        return
+
+    if failed and failed[LAST].nobody_there:
+        tracking.problem = pb.DELIVERY_PROBLEM_NOBODY_THERE
+    elif job.follow_up.called_off_by == lifecycle.OPERATOR:
+        tracking.problem = pb.DELIVERY_PROBLEM_CALLED_OFF
+    else:
+        tracking.problem = pb.DELIVERY_PROBLEM_OTHER
+
+    if job.outcome == pb.JOB_OUTCOME_RETURNED:
+        tracking.follow_up = pb.DELIVERY_FOLLOW_UP_RETURNED
+    elif job.state in lifecycle.TERMINAL:
+        return
+    elif stop.purpose == SECOND_ATTEMPT and stop.state == pb.STOP_STATE_OPEN:
+        tracking.follow_up = pb.DELIVERY_FOLLOW_UP_SECOND_ATTEMPT
+    elif is_returning(job):
+        tracking.follow_up = pb.DELIVERY_FOLLOW_UP_RETURNING
 
 
 def _add_pickup(

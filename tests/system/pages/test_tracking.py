@@ -91,6 +91,40 @@ async def test_a_recipient_follows_a_delivery_gives_the_code_and_rates_it(browse
         assert errors == []
 
 
+async def test_a_recipient_learns_that_nobody_was_there_and_what_happens_next(browser: Browser, postgres) -> None:
+    token = WALLET.token("operator", "olu")
+    async with (
+        serving(postgres, without_token=(), policy="plain") as server,
+        signed_channel(server.target) as channel,
+        await browser.new_page() as page,
+    ):
+        await block_large_libraries(page)
+        bo = CourierClient(courier_rpc.CourierServiceStub(channel), "bo")
+        await bo.online(AT)
+        order = place_request("shop", AT, kind=pb.JOB_KIND_DELIVERY)
+        order.spec.dropoff.position.CopyFrom(pb.Position(latitude=1.003, longitude=1.0))
+        job = (await job_rpc.JobServiceStub(channel).PlaceJob(order)).job
+        await bo.accept((await bo.offer()).offer_id)
+        await bo.report(job.job_id, "PICKED_UP")
+        await bo.report(job.job_id, "ARRIVED_AT_DROPOFF")
+        await page.goto((await run_gig("job", "link", "1", "--target", server.target, "--token", token)).stdout.strip())
+        await expect(page.locator("#headline")).to_have_text("At your door")
+
+        nobody = {"step": "PROGRESS_STEP_FAILED", "nobody_there": True, "reason": "a private note"}
+        for progress, outlook in (
+            (nobody, "It’s going back to the sender."),
+            ({"step": "PROGRESS_STEP_TRY_AGAIN"}, "Your courier will try again."),
+            (nobody, "It’s going back to the sender."),
+            ({"step": "PROGRESS_STEP_COMPLETED"}, "It was returned to the sender."),
+        ):
+            await bo.done(progress={"job_id": job.job_id, **progress})
+            async with page.expect_response("**/track/job") as response:
+                await page.reload()
+            await expect(page.locator("#reason")).to_have_text(f"Nobody was there to take it. {outlook}")
+            assert "private" not in await (await response.value).text()
+        bo.cut()
+
+
 async def test_a_rider_orders_a_car_finds_it_and_tips_rates_and_contests(browser: Browser, postgres) -> None:
     async with (
         serving(postgres, without_token=(), policy="plain") as server,
