@@ -329,7 +329,7 @@ def _explain_standing(decision: pb.Decision, _key: DecisionKey, body: pb.Standin
     if change.margin:
         _add_input(decision, "margin_for_chance", change.margin, "stars")
 
-    decision.sentence = sentences.explain_standing(change, language)
+    _set_sentence_in_parts(decision, sentences.explain_standing(change, language))
 
 
 def _explain_review_outcome(
@@ -368,7 +368,8 @@ def _explain_flag(decision: pb.Decision, _key: DecisionKey, body: pb.ProgressFla
         if fact.HasField("confirmed_metres"):
             _add_input(decision, f"{name}.confirmed", fact.confirmed_metres, "m")
 
-    decision.sentence = f"{describe_flag(flag, language)} {describe_consequence(flag, language)}"
+    text = sentences.join_sentences(describe_flag(flag, language), describe_consequence(flag, language))
+    _set_sentence_in_parts(decision, text)
 
 
 def _explain_shift(
@@ -401,7 +402,7 @@ def _explain_intervention(decision: pb.Decision, key: DecisionKey, body: pb.Oper
     if body.HasField("postings"):
         amount = _add_net_amount(decision, key.person_id, body.postings)
     redacted_body = pb.OperatorActed(intervention=decision.intervention, postings=body.postings)
-    decision.sentence = sentences.explain_intervention(redacted_body, amount, language)
+    _set_sentence_in_parts(decision, sentences.explain_intervention(redacted_body, amount, language))
 
 
 def _explain_quoted_change(decision: pb.Decision, _key: DecisionKey, body: pb.ChangeQuoted, language: Language) -> None:
@@ -440,6 +441,11 @@ def _add_change_inputs(decision: pb.Decision, change: pb.JobChange) -> None:
     for name, terms in (("before", change.before), ("after", change.after)):
         _add_input(decision, f"trip_distance.{name}", terms.trip_distance_metres, "m")
         _add_input(decision, f"trip_duration.{name}", terms.trip_duration.seconds, "s")
+
+
+def _set_sentence_in_parts(decision: pb.Decision, text: str) -> None:
+    decision.sentence = text
+    decision.headline, decision.explanation = sentences.get_headline_and_explanation(text)
 
 
 def _add_input(decision: pb.Decision, name: str, value: float, unit: str) -> None:

@@ -69,7 +69,7 @@ def _find_review_caller(event: pb.Event, _erased: Erased) -> str:
     review = event.review_opened.review
     if review.kind == pb.REVIEW_KIND_STANDING:
         return review.decided_by.split(SEPARATOR)[0]
-    return review.subject_id
+    return review.rating.rater_id if review.kind == pb.REVIEW_KIND_RATING else review.subject_id
 
 
 _AUTHORS: dict[str, Callable[[pb.Event, Erased], str]] = require_exhaustive(

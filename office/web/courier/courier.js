@@ -28,17 +28,7 @@ import { trackerSection } from "/assets/courier/tracker.js";
 import { visitsOf } from "/assets/courier/visits.js";
 import { inMarket, marketInAddress, wordErrorsWith } from "/assets/shared/calls.js";
 import { openCapacity } from "/assets/shared/capacity.js";
-import {
-  $,
-  attempting,
-  button,
-  el,
-  icon,
-  iconButton,
-  showItems,
-  splitExplanation,
-  withWhy,
-} from "/assets/shared/elements.js";
+import { $, attempting, button, el, icon, iconButton, showItems, withWhy } from "/assets/shared/elements.js";
 import {
   capital,
   distance,
@@ -297,7 +287,8 @@ function summarise(notices) {
   if (warnings.length) return [warnings.join("\n"), ...texts];
   const count = new Set(notices.flatMap(({ jobIds = [] }) => jobIds)).size;
   if (texts.length > 1 && count > 1) return [gettext("An operator updated {count} jobs for you.", { count }), ...texts];
-  return [...splitExplanation(texts[0]), ...texts.slice(1)];
+  const [{ headline, explanation }] = notices;
+  return [...(headline ? [headline, explanation] : [texts[0]]), ...texts.slice(1)];
 }
 
 /** Create a single card for all the notices from one action. */

@@ -21,6 +21,16 @@ function canRate({ task, wasAboard, isRated }) {
 }
 
 /**
+ * Return whether the courier can report a safety problem, which is also possible after leaving the job to someone else.
+ * @param {RecentJob} job
+ */
+function canReport(job) {
+  const { task, wasAboard, hasArrived, isRated } = job;
+  if (!state.policy.safetyTag || isRated || task === undefined) return false;
+  return task ? canRate(job) && task.outcome !== "completed" : Boolean(wasAboard || hasArrived);
+}
+
+/**
  * Return the `factList` rows for what a job has paid, and what is held.
  * @param {RecentJob} job
  */
@@ -35,7 +45,8 @@ function payFacts({ task }) {
 }
 
 /** Return the ended jobs that have something to show, newest first. */
-export const jobsToWrapUp = () => endedJobs().filter((job) => job.wasAboard || canRate(job) || payFacts(job).length);
+export const jobsToWrapUp = () =>
+  endedJobs().filter((job) => job.wasAboard || canRate(job) || canReport(job) || payFacts(job).length);
 
 /** @param {RecentJob} job */
 function askForRating(job, title, isReport) {
@@ -70,7 +81,6 @@ function titleOf(job) {
 export function endedCard(job) {
   const title = titleOf(job);
   const facts = [...payFacts(job), expensesFact(job)].filter(([, value]) => value);
-  const hasEndedEarly = Boolean(job.task && state.policy.safetyTag) && job.task.outcome !== "completed";
   const action = (text, icon, isReport) => button(text, () => askForRating(job, text, isReport), { icon });
   const close = iconButton("close", gettext("Close"), () => updateJob(job.jobId, { endedAt: 0 }));
   return el(
@@ -79,7 +89,7 @@ export function endedCard(job) {
     el("div", { class: "title" }, el("h2", {}, title), close),
     facts.length > 0 && factList(facts),
     canRate(job) && action(isRide(job) ? gettext("Rate the rider") : gettext("Rate this delivery"), "star", false),
-    canRate(job) && hasEndedEarly && action(gettext("Report a safety problem"), "alert", true),
+    canReport(job) && action(gettext("Report a safety problem"), "alert", true),
     isRide(job) && job.wasAboard ? expenseButton(job) : null,
   );
 }

@@ -41,7 +41,7 @@ import { witness } from "/assets/shared/witness.js";
  * A job in progress or one that has just ended. `task` is its entry in the statement: null if the job has gone to
  * someone else, and undefined until the server has recorded its end.
  * @typedef {Pick<api.Job, "jobId" | "number" | "kind" | "expenses"> &
- *   { wasAboard?: boolean, endedAt?: number, isRated?: boolean, task?: api.StatementTask }} RecentJob
+ *   { wasAboard?: boolean, hasArrived?: boolean, endedAt?: number, isRated?: boolean, task?: api.StatementTask }} RecentJob
  */
 
 // A stream that was cut by a network change looks the same as an idle one, so reopen it at this interval.
@@ -262,7 +262,7 @@ function noteJobs() {
   state.recentJobs = [
     ...jobs.map((job) => {
       const { jobId, number, kind, expenses } = job;
-      return { jobId, number, kind, expenses, wasAboard: isAboard(job) };
+      return { jobId, number, kind, expenses, wasAboard: isAboard(job), hasArrived: Boolean(job.stops[0].arriveTime) };
     }),
     ...ended.filter(isRecent),
   ];
@@ -299,9 +299,9 @@ export const cashToHandIn = () => state.cash + Number(state.work.unpostedCashMin
 /**
  * Show a notice until the courier dismisses it. `tone` is a badge tone, and `decisionId` is the related decision, if
  * any. `jobIds` and `cause` are the topics used to group it with other notices about the same action. `lostJobId` is the
- * job whose loss it reports.
+ * job whose loss it reports. With a `headline`, the `explanation` is collapsed.
  */
-function notify(text, tone = "info", { decisionId = "", jobIds = [], cause = "", lostJobId = "" } = {}) {
+function notify(text, tone = "info", { decisionId = "", jobIds = [], cause = "", lostJobId = "", ...parts } = {}) {
   const topics = [...jobIds, cause].filter(Boolean);
   const related = state.notices
     .filter((notice) => now() - notice.time < SAME_ACTION_S && notice.topics?.some((topic) => topics.includes(topic)))
@@ -309,7 +309,7 @@ function notify(text, tone = "info", { decisionId = "", jobIds = [], cause = "",
   const group = requestId();
   const others = state.notices.filter((notice) => notice.text !== text);
   for (const notice of others) if (related.includes(notice.group)) notice.group = group;
-  state.notices = [{ text, tone, decisionId, jobIds, lostJobId, topics, group, time: now() }, ...others];
+  state.notices = [{ ...parts, text, tone, decisionId, jobIds, lostJobId, topics, group, time: now() }, ...others];
 }
 
 export async function dismiss(...texts) {
@@ -388,15 +388,17 @@ async function showNotice(notice) {
     notify(gettext("Your account was used on another phone. If that wasn’t you, call an operator."), "warn");
   if (device) return; // GetCourier already reports a stale position
   if (kind === "NOTICE_KIND_JOB_CHANGED") return; // showChanges describes the change
-  // A review or rating notice keeps its own text, which differs from its decision's sentence.
   const decision = decisionId ? await explained(decisionId) : undefined;
   if (kind === "NOTICE_KIND_OFFLINE" && !decision) return; // showLosses reports this, unless the courier chose it
   // The assignment card already shows who chose the courier.
   if (isHourly() && decision?.intervention?.mode === "ASSIGNMENT_MODE_OFFER") return;
   if (jobId) await loadNumbers([jobId]);
   const plain = waitingReportJobId ? await describeWaitingReport(jobId) : textOf(notice);
-  const sentence = decision && !decision.review && !decision.rating ? decision.sentence : plain;
-  notify(sentence, "info", waitingReportJobId ? {} : { decisionId, ...topicsOf(decision ?? { jobId }) });
+  const isOutcome = notice.kind === "NOTICE_KIND_REVIEW_DECIDED";
+  const sentence = (isOutcome ? decision?.reviewSentence : decision?.sentence) ?? plain;
+  const headline = isOutcome ? undefined : decision?.headline;
+  const about = { decisionId, headline, explanation: decision?.explanation, ...topicsOf(decision ?? { jobId }) };
+  notify(sentence, "info", waitingReportJobId ? {} : about);
 }
 
 /** Return whether the current or most recent shift is paid by the hour. */

@@ -32,7 +32,8 @@ export function heatOf({ cells, surge }, shapes, heat) {
 
 function legendOf(heat, most) {
   if (heat === "surge") return gettext("up to {factor}× the normal price", { factor: number(most / 100) });
-  if (heat === "jobs") return ngettext("up to {count} job awaiting pickup per area", "up to {count} jobs awaiting pickup per area", most);
+  if (heat === "jobs")
+    return ngettext("up to {count} job awaiting pickup per area", "up to {count} jobs awaiting pickup per area", most);
   return ngettext("up to {count} courier per area", "up to {count} couriers per area", most);
 }
 

@@ -28,12 +28,7 @@ export async function historyPart(subject) {
         .filter(({ event }) => event !== "change_quoted") // an open edit form gets a quote for every keystroke
         .filter(({ sentence }, place) => sentence !== entries[place - 1]?.sentence)
         .map(({ time, headline, explanation }) =>
-          el(
-            "li",
-            {},
-            el("time", { datetime: time, class: "quiet" }, shortTime(time)),
-            withWhy(headline, explanation),
-          ),
+          el("li", {}, el("time", { datetime: time, class: "quiet" }, shortTime(time)), withWhy(headline, explanation)),
         ),
     );
     pageToken = nextPageToken;

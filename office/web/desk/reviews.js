@@ -105,7 +105,10 @@ function ratingOf({ rating }) {
 function heldOf(label, lines) {
   if (!lines) return null;
   const minorUnits = String(sum(lines.map((line) => BigInt(line.minorUnits ?? 0))));
-  return priced(label, { lines, total: { minorUnits, currencyCode: market.currency.code, digits: market.currency.digits } });
+  return priced(label, {
+    lines,
+    total: { minorUnits, currencyCode: market.currency.code, digits: market.currency.digits },
+  });
 }
 
 /** @param {api.ClosedReview[]} closed */
@@ -117,7 +120,8 @@ const historyOf = (closed) =>
     closed.map(({ review, sentence }) => [when(review.decideTime), review.statement, sentence, review.answer]),
   );
 
-const putBack = (reviewId) => write("OversightService/ClaimReview", { reviewerId: viewerId(), reviewId, putBack: true });
+const putBack = (reviewId) =>
+  write("OversightService/ClaimReview", { reviewerId: viewerId(), reviewId, putBack: true });
 
 /** @param {api.ClaimReviewResponse} response */
 function evidenceOf({ review, decision, closedReviews }) {

@@ -1,6 +1,6 @@
 // Shared form components: the client, address and job kind fields, and error messages.
 import { combobox } from "/assets/orders/combobox.js";
-import { ask, descriptionOf, detailOf, reasonOf, requestId } from "/assets/shared/calls.js";
+import { ask, invalidFieldsOf, reasonOf, requestId } from "/assets/shared/calls.js";
 import { choice, el, field, PHONE } from "/assets/shared/elements.js";
 import { placeName } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
@@ -43,12 +43,10 @@ export const sentenceOf = (reason, fallback) =>
  * field.
  */
 export const violationsOf = (problem) =>
-  (detailOf(problem, "BadRequest").fieldViolations ?? [{ description: problem.message }]).map(
-    ({ field: path = "", description }) => [
-      path,
-      sentenceOf(reasonOf(problem), descriptionOf({ field: path, description })),
-    ],
-  );
+  (invalidFieldsOf(problem) ?? [["", problem.message]]).map(([path, text]) => [
+    path,
+    sentenceOf(reasonOf(problem), text),
+  ]);
 
 // --- Places
 

@@ -157,17 +157,24 @@ export const detailOf = (problem, type) =>
 /** Return the reason code of a failed RPC. */
 export const reasonOf = (problem) => detailOf(problem, "ErrorInfo").reason;
 
-/** Return a field violation's description, with money instead of minor units. */
-export const descriptionOf = ({ field = "", description }) =>
-  field.endsWith("minor_units")
-    ? description.replace(/(?<= )-?\d+(?= |$)/g, (limit) => money(limit, market.currency))
-    : description;
+/** Return [field path, description] for each invalid field in a failed RPC. Limits on amounts are given as money. */
+export function invalidFieldsOf(problem) {
+  const {
+    field: amountField,
+    min_minor_units: low,
+    max_minor_units: high,
+  } = detailOf(problem, "ErrorInfo").metadata ?? {};
+  return detailOf(problem, "BadRequest").fieldViolations?.map(({ field = "", description }) => {
+    if (!high || field !== amountField) return [field, description];
+    const [min, max] = [low, high].map((limit) => money(limit, market.currency));
+    return [field, gettext("Enter an amount from {min} to {max}.", { min, max })];
+  });
+}
 
-/** Describe a field violation, with a label instead of the field's path. */
-export function describeViolation({ field = "", description }) {
-  if (field.endsWith("minor_units")) return `${gettext("Amount")}: ${descriptionOf({ field, description })}`;
-  const name = /(\w*)(\[\d+\])?$/.exec(field)[1];
-  return name ? `${capital(name.replaceAll("_", " "))}: ${description}` : description;
+/** Return the label for a field path. */
+function labelOf(path) {
+  if (path.endsWith("minor_units")) return gettext("Amount");
+  return capital(/(\w*)(\[\d+\])?$/.exec(path)[1].replaceAll("_", " "));
 }
 
 /**
@@ -184,9 +191,9 @@ export async function readResponse(response) {
   }
   if (response.status === 401) checkViewer();
   // Policy errors keep their field paths, because the policy's author needs them.
-  const { fieldViolations } = detailOf(body, "BadRequest");
-  if (fieldViolations && !response.url.includes("Policy"))
-    body.message = fieldViolations.map(describeViolation).join("; ");
+  const invalid = invalidFieldsOf(body);
+  if (invalid && !response.url.includes("Policy"))
+    body.message = invalid.map(([path, text]) => (path ? `${labelOf(path)}: ${text}` : text)).join("; ");
   await withNames({ body });
   // A proxy or a captive portal may return its own HTML page with status 200.
   if (!response.ok || response.headers.get("Content-Type")?.startsWith("text/html"))

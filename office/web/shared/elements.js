@@ -72,12 +72,6 @@ export const iconButton = (name, label, onclick, attributes = {}) =>
 /** Create a badge. ``tone`` is good, warn, bad, info or offered, or empty for grey. */
 export const badge = (text, tone = "") => el("span", { class: `badge ${tone}` }, text);
 
-// A full stop does not end a sentence inside a quotation, or after an abbreviation or a German ordinal ("St.", "3.").
-const FIRST_SENTENCE = /^([^“„«]*?(?:[“„«].*[”“»][^“„«]*?)?(?<!(?:^| )(?:\p{Lu}\p{Ll}?|\d\d?))\.) (\p{Lu}.*)$/su;
-
-/** Split a string into its first sentence and the remainder, if any. */
-export const splitExplanation = (text) => text.match(FIRST_SENTENCE)?.slice(1) ?? [text];
-
 /** Create a short line of text, with any further paragraphs collapsed behind a "Why?" toggle. */
 export function withWhy(line, ...explanation) {
   const paragraphs = explanation.filter(Boolean).map((content) => el("p", {}, content));

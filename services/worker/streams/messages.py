@@ -29,6 +29,8 @@ from services.worker.host.applied_event import AppliedEvent
 # Maximum number of messages per event. They are numbered from sequence * NUMBERS_PER_EVENT upwards.
 NUMBERS_PER_EVENT = 8
 
+CAN_APPEAL = "You can appeal this decision."
+
 Message = pb.ConnectResponse
 # A courier ID and an unnumbered message, or None if the event does not generate a message.
 CourierMessage = tuple[str, Message] | None
@@ -81,20 +83,24 @@ def _confirmation_requested(body: pb.ConfirmationRequested) -> CourierMessage:
 
 def _reservation_ended(body: pb.ReservationEnded) -> CourierMessage:
     """Build a notice that a reservation has ended, unless the courier handed the job back."""
+    loss = pb.JOB_LOSS_UNSPECIFIED
     if body.postings.legs:  # the courier is compensated
         text = sentences.explain_late_reservation_end(body, sum_earnings(body.postings, body.courier_id))
     elif body.decision_id:
         text = sentences.explain_reservation_end(body)
     elif body.cause == pb.RESERVATION_END_CANCELLED:
         text = f"Job {body.job_id}, which you had reserved, was cancelled."
+        loss = pb.JOB_LOSS_RESERVATION_CANCELLED
     elif body.cause == pb.RESERVATION_END_CHANGED:
         text = f"Job {body.job_id}, which you had reserved, has changed. You no longer have to do it."
+        loss = pb.JOB_LOSS_RESERVATION_CHANGED
     elif body.cause == pb.RESERVATION_END_UNASSIGNED:
         text = f"Job {body.job_id} is no longer reserved for you. {sentences.NO_CONSEQUENCE}"
+        loss = pb.JOB_LOSS_RESERVATION_UNASSIGNED
     else:
         return None
 
-    notice = pb.Notice(text=text, decision_id=body.decision_id, job_id=body.job_id)
+    notice = pb.Notice(text=text, decision_id=body.decision_id, job_id=body.job_id, loss=loss)
     return body.courier_id, Message(notice=notice)
 
 
@@ -130,7 +136,7 @@ def _job_released(body: pb.JobReleased) -> CourierMessage:
         return None
 
     text = f"Job {body.job_id} no longer fits in your vehicle, so it was unassigned. {sentences.NO_CONSEQUENCE}"
-    return body.courier_id, Message(notice=pb.Notice(text=text, job_id=body.job_id))
+    return body.courier_id, Message(notice=pb.Notice(text=text, job_id=body.job_id, loss=pb.JOB_LOSS_NO_ROOM))
 
 
 def _job_failed(body: pb.JobFailed) -> CourierMessage:
@@ -139,7 +145,7 @@ def _job_failed(body: pb.JobFailed) -> CourierMessage:
         return None
 
     amount = sum_earnings(body.postings, body.courier_id)
-    text = f"{sentences.explain_lost_contact(body, amount)} You can appeal this decision."
+    text = sentences.join_sentences(sentences.explain_lost_contact(body, amount), CAN_APPEAL)
     return body.courier_id, Message(notice=pb.Notice(text=text, decision_id=body.decision_id))
 
 
@@ -149,7 +155,7 @@ def _reported_late(body: pb.WorkReportedLate) -> CourierMessage:
 
 
 def _standing_changed(body: pb.StandingChanged) -> CourierMessage:
-    text = f"{sentences.explain_standing(body.change)} You can appeal this decision."
+    text = sentences.join_sentences(sentences.explain_standing(body.change), CAN_APPEAL)
     notice = pb.Notice(text=text, decision_id=body.decision_id, contest_by_time=body.contest_by_time)
     return body.change.person_id, Message(notice=notice)
 
@@ -160,13 +166,15 @@ def _rating_revised(body: pb.RatingRevised) -> CourierMessage:
 
 
 def _progress_flagged(body: pb.ProgressFlagged) -> CourierMessage:
-    text = f"{describe_flag(body.flag)} {describe_consequence(body.flag)} You can add your own statement."
+    text = sentences.join_sentences(
+        describe_flag(body.flag), describe_consequence(body.flag), "You can add your own statement."
+    )
     return body.flag.courier_id, Message(notice=pb.Notice(text=text, decision_id=body.decision_id))
 
 
 def _review_decided(body: pb.ReviewDecided) -> CourierMessage:
     review = body.review
-    notice = pb.Notice(text=explain_review(review), decision_id=review.decision_id)
+    notice = pb.Notice(text=explain_review(review), decision_id=review.decision_id, kind=pb.NOTICE_KIND_REVIEW_DECIDED)
     return review.subject_id, Message(notice=notice)
 
 

@@ -53,18 +53,14 @@ async def test_page_and_terminal_show_the_same_number_for_every_currency(demo: D
 async def test_an_error_on_a_page_has_no_path_of_a_field_and_no_minor_units(demo: DemoServer, seen: Seen) -> None:
     await seen.page.goto(f"{demo.url}/me")
     shown = await seen.page.evaluate(
-        """async (violations) => {
-          const { market } = await import("/assets/shared/money.js");
-          const { describeViolation } = await import("/assets/shared/calls.js");
-          market.currency = { code: "USD", digits: 2 };
-          return violations.map(describeViolation).join("; ");
-        }""",
-        [
-            {"field": "periods[0].part_minor_units", "description": "must be from 1 to 500"},
-            {"field": "end_time", "description": "is required"},
-        ],
+        """async () => {
+          const { ask, loadMarket } = await import("/assets/shared/calls.js");
+          await loadMarket();
+          const tip = { requestId: "tip", jobId: "job", clientId: "ann", minorUnits: "2000000000" };
+          return await ask("PayService/AddTip", tip).catch(({ message }) => message);
+        }"""
     )
-    assert shown == "Amount: must be from $0.01 to $5.00; End time: is required"
+    assert shown == "Amount: Enter an amount from $0.01 to $10,000,000.00."
 
 
 async def test_pages_write_each_unit_of_measures_as_the_terminal_does(demo: DemoServer, seen: Seen) -> None:

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core.commands import Command
-from dispatcher.core.errors import WrongState
+from dispatcher.core.errors import NotYours, WrongState
 from dispatcher.market import Market, queries
 from gig.v1 import pb
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, UPHELD, contest, decide, decision_of, rated
@@ -88,3 +88,21 @@ def test_stars_for_an_unfinished_job_never_count() -> None:
 def test_a_job_that_never_reached_its_pickup_cannot_be_rated() -> None:
     with pytest.raises(WrongState, match="reached the pickup"):
         rate(end_ride("cancelled on the way"), pb.ACTOR_CLIENT, ["safety"])
+
+
+@pytest.mark.parametrize("has_arrived", [True, False])
+def test_a_driver_who_gives_up_at_the_pickup_can_report_the_rider_once(has_arrived) -> None:
+    harness = MarketHarness(policy.load("plain"))
+    harness.hold(["job"], kind=pb.JOB_KIND_RIDE)
+    if has_arrived:
+        harness.progress("ARRIVED")
+    harness.progress("FAILED", reason="the rider threatened me")
+    assert harness.state() == "QUEUED"
+
+    with pytest.raises(NotYours):
+        rate(harness, pb.ACTOR_COURIER)
+    if has_arrived:
+        rate(harness, pb.ACTOR_COURIER, ["safety"])
+        assert [review.subject_id for review in queries.reviews(harness.market).values()] == ["ann"]
+    with pytest.raises(WrongState if has_arrived else NotYours):
+        rate(harness, pb.ACTOR_COURIER, ["safety"])
