@@ -70,7 +70,7 @@ def format_moment(time_us: int, zone: tzinfo, form: Callable[[datetime], str] = 
     return f"{form(local_time)} {zone_name}"
 
 
-def format_percent(basis_points: int) -> str:
+def format_percent(basis_points: float) -> str:
     """Format basis points as a percentage, such as "12.5 %"."""
     return f"{basis_points / 100:g} %"
 

@@ -9,26 +9,18 @@ for an announced policy, call ``dispatcher.policy.defaults.fill_in`` first.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import date
 
 from google.protobuf.duration_pb2 import Duration
 
 from dispatcher.core.exhaustive import get_enum_numbers, require_exhaustive
 from dispatcher.core.formatting import format_choice
-from dispatcher.core.tariff_hours import get_hours, is_timed
 from dispatcher.core.times import SECOND, duration_us
 from dispatcher.explain.guarantees import describe_guarantees, describe_wage, describe_wage_rules
-from dispatcher.languages import ENGLISH, N_, Language, quantities, reasons
+from dispatcher.explain.price_list import describe_fare, describe_pay, list_shared_fares
+from dispatcher.languages import ENGLISH, N_, Language, quantities
 from dispatcher.languages.quantities import format_amount
 from dispatcher.policy.defaults import DAY_S, QUEUE_RETURN_US, has_pickup_limits
-from dispatcher.pricing.tariffs import (
-    TRIP_TERMS,
-    explain_distance_band,
-    explain_urgency,
-    explain_zone_price,
-    list_load_terms,
-)
-from dispatcher.pricing.terms import ESTIMATE_HOLDS_US, estimates_meals, get_policy_weights, remove_free_waiting
+from dispatcher.pricing.terms import get_policy_weights
 from gig.v1 import pb
 from matching.terms import COST_TERMS, Weights
 from ratings.book import compute_margin
@@ -50,24 +42,20 @@ def build_short_notice(
 
 def describe_prices(policy: pb.Policy, language: Language, today: str) -> list[str]:
     """Return paragraphs about fares, pay and surge limits, for operators. ``today`` is an ISO 8601 date."""
-    fares = []
-    for tariff in policy.fares:
-        kind = language.gettext(format_choice(pb.JobKind, tariff.kind))
-        times = [_describe_times(tariff, kind, language)] if tariff.name or is_timed(tariff) else []
-        rates = _describe_rates(tariff, policy.currency_code, language)
-        cost = language.gettext("Before any extras, each {kind} costs {rates}.", kind=kind, rates=rates)
-        fares.append([*times, cost])
+    fares = [list(describe_fare(tariff, policy, language)) for tariff in policy.fares]
 
-    surge = language.gettext("Surge pricing is off.")
+    surge = [language.gettext("Surge pricing is off.")]
     if policy.HasField("surge"):
-        surge = language.gettext(
-            "The surge multiplier stays between {low} and {high}. Couriers get {share} of the surge.",
-            low=quantities.format_percent(policy.surge.floor_percent, language),
-            high=quantities.format_percent(policy.surge.cap_percent, language),
-            share=quantities.format_percent(policy.surge.pass_through_basis_points / 100, language),
+        low, high = (
+            quantities.format_percent(limit, language)
+            for limit in (policy.surge.floor_percent, policy.surge.cap_percent)
         )
+        surge = [language.gettext("The surge multiplier stays between {low} and {high}.", low=low, high=high)]
+        if _has_pay_rates(policy):
+            share = quantities.format_percent(policy.surge.pass_through_basis_points / 100, language)
+            surge.append(language.gettext("Couriers get {share} of the surge.", share=share))
 
-    topics = [*fares, *_build_pay_topics(policy, language, is_mixed=False, today=today), [surge]]
+    topics = [*fares, *_build_pay_topics(policy, language, is_mixed=False, today=today, with_fares=False), surge]
     return [" ".join(sentences) for sentences in topics]
 
 
@@ -136,9 +124,11 @@ def _build_topics(policy: pb.Policy, language: Language, is_mixed: bool, today: 
     ]
 
 
-def _build_pay_topics(policy: pb.Policy, language: Language, is_mixed: bool, today: str) -> list[list[str]]:
+def _build_pay_topics(
+    policy: pb.Policy, language: Language, is_mixed: bool, today: str, *, with_fares: bool = True
+) -> list[list[str]]:
     wage_topic = describe_wage(policy.employment.hourly_wage, policy.currency_code, language)
-    tariff_topic = [sentence for tariff in policy.pays for sentence in _describe_tariff(tariff, policy, language)]
+    tariff_topic = list(describe_pay(policy, language, with_fares=with_fares))
     guarantee_topic = list(describe_guarantees(policy, language, today))
     if not guarantee_topic:
         guarantee_topic = [language.gettext("You're paid per job, with no guaranteed minimum earnings.")]
@@ -363,86 +353,8 @@ def describe_offer_rules(policy: pb.Policy, language: Language = ENGLISH) -> lis
 # --- Pay
 
 
-def _describe_tariff(tariff: pb.Tariff, policy: pb.Policy, language: Language) -> Iterator[str]:
-    currency = policy.currency_code
-    kind = language.gettext(format_choice(pb.JobKind, tariff.kind))
-
-    if tariff.name or is_timed(tariff):
-        yield _describe_times(tariff, kind, language)
-    elif any(other.kind == tariff.kind and is_timed(other) for other in policy.pays):
-        yield language.gettext("For any other {kind}:", kind=kind)
-
-    rates = _describe_rates(tariff, currency, language)
-    if policy.HasField("surge"):
-        yield language.gettext("Before surge and tips, each {kind} pays {rates}.", kind=kind, rates=rates)
-    else:
-        yield language.gettext("Before tips, each {kind} pays {rates}.", kind=kind, rates=rates)
-
-    extras = [
-        f"{format_amount(rate, currency, language)} ({case})" for rate, case in _list_extras(tariff, language) if rate
-    ]
-    if extras:
-        yield language.gettext(
-            "These extras are added to the base rate (at most one zone extra and one distance extra per job): "
-            "{amounts}.",
-            amounts="; ".join(extras),
-        )
-
-    if flat_prices := _list_zone_prices(tariff, language, flat=True):
-        yield language.gettext(
-            "These flat rates apply instead of the base, distance, time and minimum rates: {amounts}.",
-            amounts="; ".join(f"{format_amount(amount, currency, language)} ({case})" for amount, case in flat_prices),
-        )
-
-    if tariff.waiting_per_minute:
-        rate_text = format_amount(tariff.waiting_per_minute, currency, language)
-        message = N_("For each {kind}, waiting pays {amount} a minute, starting {start}.")
-        yield language.gettext(message, kind=kind, amount=rate_text, start=_describe_waiting_start(tariff, language))
-
-        if duration_us(tariff.waiting_free) and estimates_meals(policy, tariff.kind):
-            yield language.gettext(
-                "If a meal has an estimated ready time, paid waiting at the pickup starts {start}. But if you arrive "
-                "after it's marked ready, or at least {time} after the estimated time, paid waiting starts at the "
-                "usual time.",
-                start=_describe_waiting_start(remove_free_waiting(tariff), language),
-                time=language.duration(ESTIMATE_HOLDS_US / SECOND),
-            )
-
-
-def _describe_rates(tariff: pb.Tariff, currency: str, language: Language) -> str:
-    parts = []
-    for name, term in TRIP_TERMS.items():
-        if rate := getattr(tariff, name):
-            parts.append(language.gettext(term.words, amount=format_amount(rate, currency, language)))
-    rates = language.gettext(" plus ").join(parts)
-
-    minimum = format_amount(tariff.minimum, currency, language)
-    if not rates:
-        rates = minimum
-    elif tariff.minimum:
-        rates = language.gettext("{rates}, with a minimum of {amount}", rates=rates, amount=minimum)
-    return rates
-
-
-def _describe_times(tariff: pb.Tariff, kind: str, language: Language) -> str:
-    """Describe when a named or timed tariff applies."""
-    days = [language.date(date.fromisocalendar(2001, 1, weekday), "EEEE") for weekday in tariff.weekdays]
-    days += [language.date(date.fromisoformat(day)) for day in tariff.holidays]
-    start, end = get_hours(tariff)
-    return language.gettext(
-        "The “{name}” tariff applies to any {kind} with a pickup between {start} and {end} ({days}), unless a "
-        "tariff above already applies:",
-        kind=kind,
-        start=start,
-        end=end,
-        days=", ".join(days) or language.gettext("every day"),
-        name=tariff.name,
-    )
-
-
-def _describe_waiting_start(tariff: pb.Tariff, language: Language) -> str:
-    message = N_("after {time}") if duration_us(tariff.waiting_free) else N_("when you arrive")
-    return language.gettext(message, time=_format_duration(tariff.waiting_free, language))
+def _has_pay_rates(policy: pb.Policy) -> bool:
+    return not all(tariff.fare_share_basis_points for tariff in policy.pays)
 
 
 def describe_pay_rules(policy: pb.Policy, language: Language = ENGLISH, *, is_mixed: bool = False) -> list[str]:
@@ -459,13 +371,13 @@ def describe_pay_rules(policy: pb.Policy, language: Language = ENGLISH, *, is_mi
     if policy.employment.hourly_wage and not is_mixed:
         return sentences
 
-    if policy.HasField("surge"):
+    if policy.HasField("surge") and _has_pay_rates(policy):
         share = quantities.format_percent(policy.surge.pass_through_basis_points / 100, language)
         sentences.append(
             language.gettext("If you are paid per job, you get {share} of any surge added to the fare.", share=share)
         )
 
-    if any(tariff.waiting_per_minute for tariff in policy.pays):
+    if any(tariff.waiting_per_minute for tariff in (*policy.pays, *list_shared_fares(policy))):
         message = N_(
             "Time at a stop doesn't count as waiting if the job's per-minute pay already covers it. If you wait "
             "for several pickups at once, you're paid for that time only once, unless the clients pay for it."
@@ -473,23 +385,6 @@ def describe_pay_rules(policy: pb.Policy, language: Language = ENGLISH, *, is_mi
         sentences.append(language.gettext(message))
 
     return sentences
-
-
-def _list_zone_prices(tariff: pb.Tariff, language: Language, *, flat: bool) -> list[tuple[int, str]]:
-    rows = (row for row in tariff.zone_prices if row.flat == flat)
-    return [(row.amount, reasons.format_reason(explain_zone_price(row), language)) for row in rows]
-
-
-def _list_extras(tariff: pb.Tariff, language: Language) -> list[tuple[int, str]]:
-    """Return (amount, condition) for each surcharge and distance band."""
-    extras = _list_zone_prices(tariff, language, flat=False)
-    extras += [
-        (band.amount, reasons.format_reason(explain_distance_band(band), language)) for band in tariff.distance_bands
-    ]
-    for term, rate, included in list_load_terms(tariff):
-        extras.append((rate, language.gettext(term.words, number=included)))
-    extras.append((tariff.urgent, reasons.format_reason(explain_urgency(tariff), language)))
-    return extras
 
 
 # --- Standing

@@ -10,10 +10,10 @@ from typing import Any
 
 from dispatcher.core.events import get_posting_subjects
 from dispatcher.core.messages import copy_message
+from dispatcher.core.price_lists import read_prices
 from dispatcher.core.stops import FIRST, LAST, get_route
 from dispatcher.pricing.bill import HANDOVER, Bill, Tariffs, compute_bill, select_lines, sum_lines
 from dispatcher.pricing.prices import CALLED_OFF, METER, TOP_UP
-from dispatcher.pricing.tariffs import find_tariff
 from gig.v1 import pb
 
 
@@ -56,9 +56,9 @@ class BillCheck:
     def _record(self, body: Any) -> None:
         match body:
             case pb.PolicySet():
-                self._policies[body.policy.version] = body.policy
+                self._policies[body.policy.version] = read_prices(body.policy)
             case pb.OperatorActed(intervention=intervention) if intervention.HasField("client_tariff"):
-                tariff = intervention.client_tariff
+                tariff = read_prices(intervention.client_tariff)
                 self._client_tariffs[intervention.client_id, tariff.version] = tariff
             case pb.StopChanged(job=job) if job.job_id in self._couriers:
                 dropped_ids = {stop.stop_id for stop in job.stops if stop.state == pb.STOP_STATE_REMOVED}
@@ -78,8 +78,6 @@ class BillCheck:
     def _compute_bill(self, job: pb.Job) -> Bill:
         policy = self._policies[job.agreed.policy_version]
         client_tariff = self._client_tariffs.get((job.client_id, job.tariff_version), pb.ClientTariff())
-        fare = find_tariff(job.kind, client_tariff.fares or policy.fares, job.fare_tariff_name)
-        pay = find_tariff(job.kind, policy.pays, job.pay_tariff_name)
 
         # A call-off does not waive the wait at the return, whose line comes after the credit.
         job = copy_message(job)
@@ -87,6 +85,6 @@ class BillCheck:
         last_wait = sum_lines(job.fare.lines[credit_index + 1 :])
         del job.fare.lines[credit_index:]
 
-        bill = compute_bill(job, Tariffs.from_policy(policy, fare, pay))
+        bill = compute_bill(job, Tariffs.find(job, policy, client_tariff.fares))
         bill.fare.total.minor_units += last_wait
         return bill

@@ -8,6 +8,9 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from dispatcher.core.events import get_posting_subjects
+from dispatcher.core.messages import copy_message
+from dispatcher.pricing.bill import select_lines, sum_lines
+from dispatcher.pricing.prices import METER, TOP_UP, remove_lines, set_final_fare
 from gig.v1 import pb
 
 _NON_BILL_LINES = (
@@ -124,6 +127,10 @@ class CorrectionCheck:
         if paid or not job.paid_by_hour:
             yield from _compare(job, "the posted pay", paid, job.pay.total.minor_units)
 
+        if job.HasField("pay_share") or job.discount_basis_points:
+            yield from _check_shared_final_fare(job)
+            return
+
         fare_lines = _sum_by_kind(job.fare)
         pay_lines = _sum_by_kind(job.pay)
         fare_change = fare_lines.pop(pb.PRICE_LINE_KIND_METER, 0)
@@ -133,6 +140,16 @@ class CorrectionCheck:
         share = min(pay_lines.total() / max(fare_lines.total(), 1), 1) if fare_lines.total() else 0
         if is_final and abs(pay_change - share * fare_change) > 1:
             yield from _compare(job, "the pay for the final fare", pay_change, round(share * fare_change))
+
+
+def _check_shared_final_fare(job: pb.Job) -> Iterator[str]:
+    """Check the pay for a final fare if it depends on a share or a discount, by applying the fare again."""
+    for line in select_lines(job.fare, METER)[:1]:
+        expected = copy_message(job)
+        remove_lines(expected.pay, TOP_UP)
+        set_final_fare(expected, line.why.values[0].minor_units, line.why.code)
+        pay, expected_pay = (sum_lines(select_lines(version.pay, METER)) for version in (job, expected))
+        yield from _compare(job, "the pay for the final fare", pay, expected_pay)
 
 
 def _sum_by_kind(price: pb.Price) -> Counter[int]:

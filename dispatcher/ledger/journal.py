@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 
 from dispatcher.core.formatting import format_choice
+from dispatcher.core.price_lists import MILLIONTHS, set_tax_rate
 from dispatcher.core.reasons import Value, Why, build_reason, get_why, nest_reason, set_why, to_money_value
 from dispatcher.pricing.prices import sum_surge
 from dispatcher.pricing.tariffs import BASIS_POINTS, div_round_half_up, saturate
@@ -42,7 +43,7 @@ def fill_completion(
     postings: pb.Postings,
     job: pb.Job,
     courier_id: str,
-    tax_basis_points: int,
+    tax_millionths: int,
     top_up: pb.PriceLine | None = None,
 ) -> None:
     """Fill in the postings for a completed job.
@@ -54,12 +55,12 @@ def fill_completion(
         postings: The event's postings, which must be empty.
         job: The job, with its final fare and pay.
         courier_id: The courier who completed the job.
-        tax_basis_points: The rate of the tax included in the fare, in hundredths of a percent.
+        tax_millionths: The rate of the tax included in the fare.
         top_up: The line that raises the pay to the pay floor, if any. The platform funds it.
     """
     fare = job.fare.total.minor_units
     pay = job.pay.total.minor_units
-    tax = compute_included_tax(fare, tax_basis_points)
+    tax = compute_included_tax(fare, tax_millionths)
     pay_lines = job.pay.lines[:] if top_up is None else [*job.pay.lines, top_up]
 
     legs = [
@@ -72,24 +73,24 @@ def fill_completion(
         legs.append(_build_leg(PLATFORM, "", -top_up.minor_units, top_up.kind))
 
     postings.currency_code = job.fare.total.currency_code
-    postings.tax_basis_points = tax_basis_points
+    set_tax_rate(postings, tax_millionths)
     postings.legs.extend([leg for leg in legs if leg.minor_units])
 
 
-def build_failure_postings(job: pb.Job, charges: Sequence[pb.PriceLine], tax_basis_points: int) -> pb.Postings:
+def build_failure_postings(job: pb.Job, charges: Sequence[pb.PriceLine], tax_millionths: int) -> pb.Postings:
     """Return the postings for a job that failed after pickup.
 
     The client pays ``charges``, which include tax. The courier is paid in full, and the platform covers the difference.
     """
     fare = sum(line.minor_units for line in charges)
-    tax = compute_included_tax(_sum_taxed_lines(charges), tax_basis_points)
+    tax = compute_included_tax(_sum_taxed_lines(charges), tax_millionths)
     pay = job.pay.total.minor_units
 
     legs = [_build_leg(CLIENT, job.client_id, -line.minor_units, line.kind, get_why(line)) for line in charges]
     legs += _build_pay_legs(job.pay.lines, job.courier_id)
     legs += [_build_leg(TAX, "", tax, pb.PRICE_LINE_KIND_TAX), _build_leg(PLATFORM, "", fare - tax - pay, BASE)]
     postings = _build_postings(job.pay.total.currency_code, legs)
-    postings.tax_basis_points = tax_basis_points
+    set_tax_rate(postings, tax_millionths)
     return postings
 
 
@@ -110,9 +111,9 @@ def sum_held_pay(review: pb.Review) -> int:
     return sum(line.minor_units for line in review.held_pay)
 
 
-def build_hold_postings(review: pb.Review, client_id: str, currency: str, tax_basis_points: int) -> pb.Postings:
+def build_hold_postings(review: pb.Review, client_id: str, currency: str, tax_millionths: int) -> pb.Postings:
     """Return the postings that put money on hold for a review. They are the inverse of the release postings."""
-    postings = build_release_postings(review, client_id, currency, tax_basis_points)
+    postings = build_release_postings(review, client_id, currency, tax_millionths)
     for leg in postings.legs:
         leg.minor_units = -leg.minor_units
         if leg.holder_id:
@@ -120,14 +121,14 @@ def build_hold_postings(review: pb.Review, client_id: str, currency: str, tax_ba
     return postings
 
 
-def build_release_postings(review: pb.Review, client_id: str, currency: str, tax_basis_points: int) -> pb.Postings:
+def build_release_postings(review: pb.Review, client_id: str, currency: str, tax_millionths: int) -> pb.Postings:
     """Return the postings that release the money held for a review. The platform covers any shortfall."""
     fare = _sum_taxed_lines(review.held_charges)
     why = build_reason(pb.REASON_CODE_RELEASED)
 
     legs = [_build_leg(CLIENT, client_id, -line.minor_units, line.kind, why) for line in review.held_charges]
     legs += [_build_leg(COURIER, review.subject_id, line.minor_units, line.kind, why) for line in review.held_pay]
-    legs.append(_build_leg(TAX, "", compute_included_tax(fare, tax_basis_points), pb.PRICE_LINE_KIND_TAX))
+    legs.append(_build_leg(TAX, "", compute_included_tax(fare, tax_millionths), pb.PRICE_LINE_KIND_TAX))
     legs.append(_build_leg(PLATFORM, "", -sum(leg.minor_units for leg in legs), BASE))
 
     for leg in legs:
@@ -156,7 +157,7 @@ def build_expense_lines(expenses: Iterable[pb.Expense]) -> list[pb.PriceLine]:
 
 
 def build_lost_contact_postings(
-    job: pb.Job, fare_basis_points: int, pay_basis_points: int, tax_basis_points: int
+    job: pb.Job, fare_basis_points: int, pay_basis_points: int, tax_millionths: int
 ) -> pb.Postings:
     """Return the postings for a job that the market ends after losing contact with the courier.
 
@@ -166,10 +167,10 @@ def build_lost_contact_postings(
         job: The job being ended.
         fare_basis_points: The share of the fare that the client pays.
         pay_basis_points: The share of each pay line that the courier receives.
-        tax_basis_points: The rate of the tax included in the amount charged.
+        tax_millionths: The rate of the tax included in the amount charged.
     """
     fare = div_round_half_up(job.fare.total.minor_units * fare_basis_points, BASIS_POINTS)
-    tax = compute_included_tax(fare, tax_basis_points)
+    tax = compute_included_tax(fare, tax_millionths)
     currency = job.pay.total.currency_code
 
     pay_legs = []
@@ -289,9 +290,9 @@ def _compute_refunded_tax(job: pb.Job, refunded: int) -> int:
     return div_round_half_up(job.money.tax_minor_units * min(refunded, fare), fare)
 
 
-def build_charge_postings(job: pb.Job, charge: int, pay: int, tax_basis_points: int) -> pb.Postings:
+def build_charge_postings(job: pb.Job, charge: int, pay: int, tax_millionths: int) -> pb.Postings:
     """Return the postings for a charge that an operator adds to a fare. ``pay`` is the courier's share of it."""
-    tax = compute_included_tax(charge, tax_basis_points)
+    tax = compute_included_tax(charge, tax_millionths)
     legs = [
         _build_leg(CLIENT, job.client_id, -charge, BASE),
         _build_leg(COURIER, job.courier_id, pay, BASE, build_reason(pb.REASON_CODE_ADJUSTMENT)),
@@ -301,10 +302,10 @@ def build_charge_postings(job: pb.Job, charge: int, pay: int, tax_basis_points: 
     return _build_postings(job.fare.total.currency_code, legs)
 
 
-def build_cash_fare_postings(job: pb.Job, old_fare: int, fare: int, tax_basis_points: int) -> pb.Postings:
+def build_cash_fare_postings(job: pb.Job, old_fare: int, fare: int, tax_millionths: int) -> pb.Postings:
     """Return the postings that set a failed ride's fare to the amount paid in the car. Courier pay is unaffected."""
     difference = fare - old_fare
-    tax = compute_included_tax(fare, tax_basis_points) - compute_included_tax(old_fare, tax_basis_points)
+    tax = compute_included_tax(fare, tax_millionths) - compute_included_tax(old_fare, tax_millionths)
     legs = [
         _build_leg(CLIENT, job.client_id, -difference, BASE, PAID_IN_CAR),
         _build_leg(TAX, "", tax, pb.PRICE_LINE_KIND_TAX),
@@ -413,9 +414,9 @@ def add_to_totals(totals: pb.JobMoney, postings: pb.Postings) -> None:
     totals.platform_minor_units = saturate(totals.platform_minor_units + sums[PLATFORM])
 
 
-def compute_included_tax(fare: int, basis_points: int) -> int:
+def compute_included_tax(fare: int, millionths: int) -> int:
     """Return the tax included in a fare: fare x rate / (1 + rate)."""
-    return div_round_half_up(fare * basis_points, BASIS_POINTS + basis_points)
+    return div_round_half_up(fare * millionths, MILLIONTHS + millionths)
 
 
 def sum_earnings(postings: pb.Postings, courier_id: str) -> int:

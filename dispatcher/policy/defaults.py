@@ -11,6 +11,7 @@ from zoneinfo import ZoneInfo
 from google.protobuf.message import Message
 
 from dispatcher.core.messages import copy_message
+from dispatcher.core.price_lists import convert_tariffs
 from dispatcher.core.time_zones import load_logged_zone, parse_time_zone
 from dispatcher.core.times import SECOND, duration_us
 from gig.v1 import pb
@@ -116,6 +117,7 @@ def with_defaults(policy: pb.Policy) -> pb.Policy:
 
 def fill_in(policy: pb.Policy) -> None:
     """Set any missing required parameters to their defaults. A policy that is in force always has all of them."""
+    convert_tariffs((*policy.fares, *policy.pays))
     _fill_in_seconds(policy.reviews, answer_within=REPLY_WITHIN_S, claim_limit=15 * 60)
     _fill_in_seconds(policy.standing, contest_within=180 * DAY_S)
     _fill_in_seconds(policy.jobs, longest_trip=DAY_S)

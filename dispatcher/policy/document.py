@@ -15,6 +15,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from dispatcher.core import money
 from dispatcher.core.formatting import format_long_duration, format_moment, format_percent
 from dispatcher.core.messages import get_enum_prefix, load_comments
+from dispatcher.core.price_lists import SURCHARGE_FIELDS, read_prices
 from dispatcher.core.times import duration_us, timestamp_us
 from dispatcher.policy.defaults import get_policy_time_zone
 from dispatcher.policy.overrides import is_amount
@@ -22,7 +23,7 @@ from gig.v1 import pb
 
 # Descriptive fields that do not affect the market's behaviour.
 _LABELS = ("name", "market_name", "office_phone", "description", "sources")
-_CONTRACT_UNITS = re.compile(", in (hundredths of a percent|thousandths of a minor unit|minor units)")
+_CONTRACT_UNITS = re.compile(", in (hundredths of a percent|millionths|thousandths of a minor unit|minor units)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +45,7 @@ def list_parameters(policy: pb.Policy, *, with_labels: bool = False) -> list[Par
     """Return the parameters that are set, in schema order. ``with_labels`` adds descriptive fields such as the name."""
     return [
         parameter
-        for parameter in _walk_parameters(policy, "", policy)
+        for parameter in _walk_parameters(read_prices(policy), "", policy)
         if with_labels or parameter.path.partition(".")[0].partition("[")[0] not in _LABELS
     ]
 
@@ -79,7 +80,12 @@ def _list_meanings(field: FieldDescriptor, inherited: str) -> list[str]:
     message = field.message_type
     if message is None or message in (Duration.DESCRIPTOR, Timestamp.DESCRIPTOR):
         return [meaning]
-    return [text for subfield in message.fields for text in _list_meanings(subfield, meaning)]
+    return [
+        text
+        for subfield in message.fields
+        if subfield.name not in SURCHARGE_FIELDS
+        for text in _list_meanings(subfield, meaning)
+    ]
 
 
 def _walk_parameters(message: Message, prefix: str, policy: pb.Policy, inherited: str = "") -> Iterator[Parameter]:
@@ -117,8 +123,10 @@ def _format_scalar(field: Any, value: Any, currency: str) -> str:
             return money.format_rate(value, currency)
         return money.format_money(value, currency)
 
-    if field.name.endswith("_basis_points"):
+    if field.name.endswith("basis_points"):
         return format_percent(value)
+    if field.name.endswith("_millionths"):
+        return format_percent(value / 100)
     if field.name.endswith("_percent"):
         return f"{value} %"
     if isinstance(value, bool):

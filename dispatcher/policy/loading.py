@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import re
 import tomllib
 from collections.abc import Collection, Iterator
-from datetime import date
 from functools import cache
 from importlib import resources
 from operator import attrgetter
@@ -18,13 +16,14 @@ from dispatcher.core.errors import InvalidField, PolicyError
 from dispatcher.core.formatting import shorten_for_error
 from dispatcher.core.messages import copy_message, get_descriptor
 from dispatcher.core.money import is_currency
-from dispatcher.core.tariff_hours import get_hours, is_timed
+from dispatcher.core.price_lists import EXTRA_KEY
 from dispatcher.core.times import duration_us, timestamp_us
 from dispatcher.core.validation import Violation, find_message_violations
 from dispatcher.core.validation.json_values import find_json_violations
 from dispatcher.policy.defaults import fill_in, get_policy_time_zone
 from dispatcher.policy.overrides import Tables, apply_overrides
 from dispatcher.policy.statutes import statutes
+from dispatcher.policy.tariff_rules import find_tariff_violations, is_day
 from gig.v1 import pb
 
 DEFAULT = "plain"
@@ -33,10 +32,10 @@ BENCHMARKS = ("cargo", "mdrp")
 # The fields that uniquely identify a row in each list. Lists that are not included here may contain duplicates.
 ROW_KEYS = {
     "fares": ("kind", "name"),
-    "fares.zone_prices": ("from_zone", "to_zone"),
+    "fares.extras": EXTRA_KEY,
     "fares.distance_bands": ("from_metres",),
     "pays": ("kind", "name"),
-    "pays.zone_prices": ("from_zone", "to_zone"),
+    "pays.extras": EXTRA_KEY,
     "pays.distance_bands": ("from_metres",),
     "capacities": ("vehicle_type",),
     "travel.vehicle_speeds": ("vehicle_type",),
@@ -46,7 +45,6 @@ ROW_KEYS = {
     "standing.rules": ("name",),
     "ratings.exclusions.tags": ("tag",),
 }
-_HOUR = "([01][0-9]|2[0-3]):[0-5][0-9]"
 # The types of work that a floor can count, keyed by settlement period.
 _COUNTED = {
     pb.SETTLED_BY_JOB: [pb.COUNTED_WORK_ENGAGED, pb.COUNTED_WORK_TRIP],
@@ -307,7 +305,7 @@ def find_repeated_rows(policy: pb.Policy) -> Iterator[Violation]:
     for name, key in ROW_KEYS.items():
         for path, rows in _find_lists(policy, name):
             seen = set()
-            for index, identity in enumerate(map(attrgetter(*key), rows)):
+            for index, identity in enumerate(map(str, map(attrgetter(*key), rows))):
                 if identity in seen:
                     yield f"{path}[{index}]", f"must not have the same {', '.join(key)} as another row"
                 seen.add(identity)
@@ -408,15 +406,8 @@ def _floor_violations(policy: pb.Policy) -> Iterator[Violation]:
                 yield rate_path, "minimum requires a per-job floor; distance rates cannot apply to online time"
 
     for path, day in days.items():
-        if day and not _is_day(day):
+        if day and not is_day(day):
             yield path, 'must be a date such as "2026-01-05"'
-
-
-def _is_day(text: str) -> bool:
-    try:
-        return str(date.fromisoformat(text)) == text
-    except ValueError:
-        return False
 
 
 def _lost_contact_violations(policy: pb.Policy) -> Iterator[Violation]:
@@ -440,40 +431,7 @@ def _scheduling_violations(policy: pb.Policy) -> Iterator[Violation]:
 
 
 def _tariff_violations(policy: pb.Policy) -> Iterator[Violation]:
+    if policy.tax_millionths and policy.tax_basis_points:
+        yield "tax_millionths", "must not be set together with tax_basis_points"
     if {tariff.kind for tariff in policy.fares} != {tariff.kind for tariff in policy.pays}:
         yield "pays", "must have tariffs for the same kinds of jobs as fares"
-
-
-def find_tariff_violations(policy: pb.Policy) -> Iterator[Violation]:
-    """Yield violations in the hours and days of fare and pay tariffs. Exactly one tariff must apply at any time."""
-    for name, tariffs in ("fares", policy.fares), ("pays", policy.pays):
-        for index, tariff in enumerate(tariffs):
-            untimed = [row for row, other in enumerate(tariffs) if other.kind == tariff.kind and not is_timed(other)]
-            if not untimed:
-                yield (
-                    f"{name}[{index}]",
-                    "has hours or days: follow it with a fallback of the same kind that has neither",
-                )
-            elif index > untimed[0]:
-                text = f"matches {name}[{untimed[0]}], which always applies: list time-restricted tariffs first"
-                yield f"{name}[{index}].kind", text
-
-            for field, text in _find_time_violations(tariff):
-                yield f"{name}[{index}].{field}", text
-
-
-def _find_time_violations(tariff: pb.Tariff) -> Iterator[Violation]:
-    if is_timed(tariff) and not tariff.name:
-        yield "name", 'is required with hours or days, such as "night"'
-
-    start, end = get_hours(tariff)
-    if not re.fullmatch(_HOUR, start):
-        yield "from_hour", 'must be a time such as "06:00"'
-    if not re.fullmatch(f"{_HOUR}|24:00", end):
-        yield "until_hour", 'must be a time such as "06:00"'
-    elif start == end:
-        yield "until_hour", "must differ from from_hour: omit both to cover the whole day"
-
-    for index, day in enumerate(tariff.holidays):
-        if not _is_day(day):
-            yield f"holidays[{index}]", 'must be a date such as "2026-01-05"'

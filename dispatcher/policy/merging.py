@@ -14,6 +14,7 @@ import tomlkit
 from google.protobuf import json_format
 from google.protobuf.message import Message
 
+from dispatcher.core.price_lists import SURCHARGE_FIELDS
 from dispatcher.core.validation.json_values import AS_STRINGS
 from dispatcher.policy.defaults import with_defaults
 from dispatcher.policy.document import diff_policies
@@ -115,7 +116,7 @@ def _merge(base: Any, ours: Any, theirs: Any, path: str) -> Any:
         return ours
 
     base, ours, theirs = (
-        {tuple(map(row.get, ROW_KEYS[path])): row for row in rows or ()} for rows in (base, ours, theirs)
+        {str([*map(row.get, ROW_KEYS[path])]): row for row in rows or ()} for rows in (base, ours, theirs)
     )
     keys = _merge_order(list(base), list(ours), list(theirs))
     return list(_merge_entries(base, ours, theirs, dict.fromkeys(keys, path)).values())
@@ -161,6 +162,10 @@ def _write_table(table: Any, old: Tables, new: Tables) -> list[str]:
         value = new.get(name)
         if value == old.get(name):
             continue
+
+        if name == "extras" and any(field in table for field in SURCHARGE_FIELDS):  # these are among the extras
+            for field in (*SURCHARGE_FIELDS, name):
+                table.pop(field, None)
 
         if value is None:
             table.pop(name, None)

@@ -17,6 +17,8 @@ from gig.v1 import pb
 # A parsed TOML document, or one of its tables.
 Tables = dict[str, Any]
 POLICY = get_descriptor(pb.Policy)
+# Setting the tax rate in either unit replaces the inherited rate.
+TAX_FIELDS = ("tax_basis_points", "tax_millionths")
 
 
 def is_amount(field: FieldDescriptor) -> bool:
@@ -39,6 +41,8 @@ def apply_overrides(inherited: Tables, overrides: Tables, origin: str) -> Tables
         raise PolicyError.from_violations(origin, violations)
 
     before = inherited.get("currency_code")
+    if any(field.name in TAX_FIELDS for field in _by_field(changes, POLICY)):
+        removed_paths = [*removed_paths, *TAX_FIELDS]
     for path in removed_paths:
         inherited = _remove_path(inherited, path.split("."))
     tables = _merge(inherited, changes, POLICY)

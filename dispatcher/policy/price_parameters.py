@@ -6,6 +6,7 @@ import re
 
 from dispatcher.core.errors import PolicyError
 from dispatcher.core.messages import copy_message
+from dispatcher.core.price_lists import read_prices
 from dispatcher.policy.defaults import fill_in
 from dispatcher.policy.document import diff_policies
 from gig.v1 import pb
@@ -49,6 +50,7 @@ def with_prices(base: pb.Policy, proposed: pb.Policy) -> pb.Policy:
         merged.ClearField(name)
     merged.MergeFrom(pb.Policy(fares=proposed.fares, pays=proposed.pays, floors=proposed.floors))
     merged.tax_basis_points = proposed.tax_basis_points
+    merged.tax_millionths = proposed.tax_millionths
 
     if proposed.HasField("pay_period"):
         merged.pay_period.CopyFrom(proposed.pay_period)
@@ -58,7 +60,7 @@ def with_prices(base: pb.Policy, proposed: pb.Policy) -> pb.Policy:
         merged.surge.mode = proposed.surge.mode
         merged.surge.additive_minor_units = proposed.surge.additive_minor_units
         merged.surge.pass_through_basis_points = proposed.surge.pass_through_basis_points
-    return merged
+    return read_prices(merged)
 
 
 def changes_prices(current: pb.Policy, proposed: pb.Policy) -> bool:
@@ -85,7 +87,9 @@ def classify_pay_changes(before: pb.Policy, after: pb.Policy) -> tuple[bool, lis
 
     Those changes are given as parameter names without row numbers. May raise PolicyError.
     """
-    repriced = {path for path, *_ in diff_policies(before, with_prices(before, after)) if path.startswith(_JOB_PRICES)}
+    has_share = any(tariff.fare_share_basis_points for tariff in after.pays)
+    prices = (*_JOB_PRICES, "tax_") if has_share else _JOB_PRICES  # a share is of the fare without tax
+    repriced = {path for path, *_ in diff_policies(before, with_prices(before, after)) if path.startswith(prices)}
     unpriced = [
         ".".join(re.sub(r"\[.*?]", "", path).split(".")[:2])
         for path, *_ in diff_policies(before, after)

@@ -14,6 +14,7 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.reasons import build_reason
 from dispatcher.core.stops import DROPOFF, LAST, get_route, was_reached
 from dispatcher.pricing.cancellation import compute_call_off_fee
+from dispatcher.pricing.choice import find_rates
 from dispatcher.pricing.prices import (
     CALLED_OFF,
     CARRIED_OVER,
@@ -27,11 +28,12 @@ from dispatcher.pricing.prices import (
     price_job,
     prorate,
 )
-from dispatcher.pricing.tariffs import PARCELS, URGENT, WEIGHT, ZONE, Rates, to_rates
+from dispatcher.pricing.tariffs import EXTRA, EXTRAS, ZONE, Rates, get_full_line, to_rates
 from gig.v1 import pb
 
 HANDOVER = pb.STOP_PURPOSE_HANDOVER
-_LOAD_SURCHARGES = (PARCELS, WEIGHT, URGENT)
+# The extras that are paid for any part of a trip.
+_PART_EXTRAS = tuple(kind for kind in EXTRAS if kind not in (ZONE, EXTRA))
 
 
 class Tariffs(NamedTuple):
@@ -42,10 +44,10 @@ class Tariffs(NamedTuple):
     policy: pb.Policy
 
     @classmethod
-    def from_policy(cls, policy: pb.Policy, fare: pb.Tariff | None, pay: pb.Tariff | None) -> Tariffs:
-        """Build the tariffs. If one no longer exists, a different trip costs what was agreed."""
-        currency = policy.currency_code
-        return cls(to_rates(fare or pb.Tariff(), currency), to_rates(pay or pb.Tariff(), currency), policy)
+    def find(cls, job: pb.Job, policy: pb.Policy, client_fares: Sequence[pb.Tariff]) -> Tariffs:
+        """Return a job's tariffs. If they no longer exist, a different trip costs what was agreed."""
+        no_rates = to_rates(pb.Tariff(), policy.currency_code)
+        return cls(*find_rates(job, policy, client_fares) or (no_rates, no_rates), policy)
 
 
 class Bill(NamedTuple):
@@ -152,7 +154,7 @@ def _price_last_part(
 
     totals = (trip.metres + job.handover_detour_metres, trip.seconds + job.agreed.handover_detour_seconds, trip.stops)
     rest = Served(*(max(total - sum(done), 0) for total, *done in zip(totals, *parts, strict=True)))
-    pay = price_trip(job, tariffs, rest, _LOAD_SURCHARGES).pay
+    pay = price_trip(job, tariffs, rest, _PART_EXTRAS).pay
     remaining = whole_pay.total.minor_units - sum(earlier.total.minor_units for earlier in earlier_pays)
     carry_over(pay, max(remaining - pay.total.minor_units, 0))
     return pay
@@ -172,10 +174,10 @@ def _move_prices(job: pb.Job, tariffs: Tariffs, trip: Served) -> pb.Job:
     )
 
 
-def price_trip(job: pb.Job, tariffs: Tariffs, trip: Served, kinds: Sequence[int] = (ZONE, *_LOAD_SURCHARGES)) -> pb.Job:
+def price_trip(job: pb.Job, tariffs: Tariffs, trip: Served, kinds: Sequence[int] = EXTRAS) -> pb.Job:
     """Return a job with the tariff's prices for a trip, at the agreed surge and with the agreed surcharge ``kinds``."""
     priced = _to_job(job, trip)
-    surcharges = select_lines(job.agreed.fare, *kinds), select_lines(job.agreed.pay, *kinds)
+    surcharges = select_lines(job.agreed.fare, *kinds), [*map(get_full_line, select_lines(job.agreed.pay, *kinds))]
     price_job(priced, tariffs.fare, tariffs.pay, tariffs.policy, get_applied_surge(job), surcharges)
     return priced
 

@@ -10,11 +10,10 @@ from datetime import tzinfo
 from typing import NamedTuple
 
 from dispatcher.core.messages import copy_message
-from dispatcher.core.stops import due_pickup_us
-from dispatcher.core.times import duration_us, timestamp_us
 from dispatcher.pricing import prices
+from dispatcher.pricing.choice import choose_tariffs, find_pricing_time_us, find_rates, find_tariff_time_us
 from dispatcher.pricing.surcharges import compute_job_surcharges
-from dispatcher.pricing.tariffs import NO_SURCHARGES, choose_tariffs, div_round_half_up, find_tariff, to_rates
+from dispatcher.pricing.tariffs import div_round_half_up
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import pb
 
@@ -42,39 +41,21 @@ def reprice_job(job: pb.Job, logged_policy: pb.Policy, policy: pb.Policy, contex
 
     if any(line.kind == prices.METER for line in job.fare.lines):
         # Assume that the taximeter would change in proportion to the tariff.
-        meter = job.fare.total.minor_units
-        estimate = before.fare.total.minor_units
-        prices.set_final_fare(
-            after, div_round_half_up(meter * after.fare.total.minor_units, estimate) if estimate else meter
-        )
+        meter, estimate, new_estimate = (prices.sum_full_fare(version.fare) for version in (job, before, after))
+        prices.set_final_fare(after, div_round_half_up(meter * new_estimate, estimate) if estimate else meter)
     return after
-
-
-def find_tariff_time_us(job: pb.Job, policy: pb.Policy) -> int:
-    """Return the time that selects a job's tariffs: its booked pickup, or else when it was priced."""
-    due_us = due_pickup_us(job)
-    return due_us if due_us > timestamp_us(job.place_time) else _find_pricing_time_us(job, policy)
-
-
-def _find_pricing_time_us(job: pb.Job, policy: pb.Policy) -> int:
-    if job.HasField("quote_expire_time"):
-        return timestamp_us(job.quote_expire_time) - duration_us(policy.jobs.quote_validity)
-    return timestamp_us(job.place_time)
 
 
 def _price_trip(job: pb.Job, policy: pb.Policy, context: PricingContext) -> pb.Job | None:
     """Return a copy of a job priced under a policy, or None if the policy has no tariff for it."""
     priced = copy_message(job)
     choose_tariffs(priced, policy, context.client_fares, find_tariff_time_us(job, policy), context.time_zone)
-    fare_tariff = find_tariff(job.kind, context.client_fares or policy.fares, priced.fare_tariff_name)
-    pay_tariff = find_tariff(job.kind, policy.pays, priced.pay_tariff_name)
-    if fare_tariff is None or pay_tariff is None:
+    rates = find_rates(priced, policy, context.client_fares)
+    if rates is None:
         return None
 
-    rates = to_rates(fare_tariff, policy.currency_code), to_rates(pay_tariff, policy.currency_code)
-    surcharges = NO_SURCHARGES
-    if any(tariff.extras for tariff in rates):
-        surcharges = compute_job_surcharges(job, rates, context.zones, _find_pricing_time_us(job, policy))
+    pricing_us = find_pricing_time_us(job, policy)
+    surcharges = compute_job_surcharges(priced, rates, context.zones, context.time_zone, pricing_us)
     prices.price_job(priced, *rates, policy, prices.get_applied_surge(job), surcharges)
     if job.has_agreed_fare:  # a different tariff changes only the courier's share of an agreed fare
         trip_lines = [line for line in job.fare.lines if line.kind not in CARRIED_LINES]

@@ -9,6 +9,7 @@ import polars as pl
 
 from dispatcher.core.formatting import format_percent
 from dispatcher.core.money import format_money
+from dispatcher.core.price_lists import get_tax_rate
 from dispatcher.core.times import MINUTE_US, SECOND
 from dispatcher.measures import Window
 from geo.units import Floats
@@ -166,8 +167,8 @@ def _describe_tariffs(experiment: Experiment, trace: Trace) -> Iterator[str]:
 
 def _describe_tax(experiment: Experiment) -> Iterator[str]:
     baseline = experiment.variants[0].policy
-    if baseline.tax_basis_points:
+    if tax_rate := get_tax_rate(baseline):
         yield (
-            f"Tax: fares include {format_percent(baseline.tax_basis_points)} tax under the policy {baseline.name}. The"
+            f"Tax: fares include {format_percent(tax_rate / 100)} tax under the policy {baseline.name}. The"
             " take rate is computed after tax. Set tax_basis_points to the rate in the trace's city."
         )

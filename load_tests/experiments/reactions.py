@@ -17,7 +17,7 @@ REACTION_TEXTS = {
 PRICE_FIELDS = frozenset({"fares", "surge"})
 PAY_FIELDS = frozenset({"pays", "floors", "pay_period", "surge"})
 # All monetary fields, including those that simulated people never react to.
-MONEY_FIELDS = PRICE_FIELDS | PAY_FIELDS | {"employment", "tax_basis_points", "cancellations"}
+MONEY_FIELDS = PRICE_FIELDS | PAY_FIELDS | {"employment", "tax_basis_points", "tax_millionths", "cancellations"}
 SHORT_RUN_NOTE = (
     "Long run: nobody enters or leaves the market as pay changes, so these are short-run effects, which may not last."
     " After Uber raised fares, hourly earnings fell back within about two months (Hall,"

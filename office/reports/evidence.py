@@ -20,6 +20,7 @@ from zoneinfo import ZoneInfo
 
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copy_message, value_name
+from dispatcher.core.price_lists import read_prices
 from dispatcher.core.time_zones import day_start_us, to_local_day
 from dispatcher.core.times import DAY_US, HOUR_US, SECOND, event_time_us, timestamp_us
 from dispatcher.log.tree.leaves import LogTree
@@ -544,7 +545,7 @@ class Collector:
             self._people_behind[family].add(person_id)
 
     def _begin_stretch(self, logged: pb.Policy) -> None:
-        policy = copy_message(logged)
+        policy = read_prices(logged)
         now_us = self._records.now_us
         if self._announced and timestamp_us(self._announced.effective_time) <= now_us:
             self._announced = None

@@ -28,7 +28,7 @@ from gig.v1 import pb
 
 def get_tariffs(state: MarketState, job: pb.Job) -> Tariffs:
     """Return the tariffs that price a job."""
-    return Tariffs.from_policy(state.get_job_policy(job), state.fare_tariff(job), state.pay_tariff(job))
+    return Tariffs.find(job, state.get_job_policy(job), state.get_client_fares(job))
 
 
 def with_agreed_trip(state: MarketState, job: pb.Job) -> pb.Job:

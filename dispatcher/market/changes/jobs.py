@@ -344,7 +344,7 @@ def _price_change(
     """Set the trip on ``new_job``, and adjust its fare and pay by the price difference between the two routes.
 
     Both the old and the new route are priced as of now under the job's tariffs, with the courier at ``here``. The
-    tariffs can change only if the pickup time does.
+    tariffs are chosen again for what the job now needs, at the same time of day unless the pickup time changes.
     """
     old_job = copy_message(job)
     policy = state.get_job_policy(job)
@@ -358,11 +358,12 @@ def _price_change(
         saved_metres = max(job.trip_distance_metres - new_job.trip_distance_metres, 0)
         new_job.handover_detour_metres = max(job.handover_detour_metres - saved_metres, 0)
 
-    old_rates = state.get_job_rules(job).rates.get(job.kind)
+    rules = state.get_job_rules(job)
+    old_rates = rules.rates.get(job.kind)
     if old_rates is None:  # the job's policy was replaced without ``keeps_terms``
         return
-    if start_us != old_start_us:
-        state.choose_tariffs(new_job, start_us)
+    if job.HasField("tariff_time") or (start_us != old_start_us and (job.tariff_version or rules.chooses_tariffs)):
+        state.choose_tariffs(new_job, timestamp_us(job.tariff_time) if start_us == old_start_us else start_us)
     rates = state.get_job_rules(new_job).rates[job.kind]
 
     if not is_driven:
@@ -372,9 +373,10 @@ def _price_change(
 
     old_trip = _copy_trip(old_job)
     new_trip = _copy_trip(new_job)
-    old_surcharges = compute_job_surcharges(job, old_rates, state.zones, now_us, job)
+    old_surcharges = compute_job_surcharges(job, old_rates, state.zones, state.time_zone, now_us, job)
+    surcharges = compute_job_surcharges(new_job, rates, state.zones, state.time_zone, now_us, job)
     price_job(old_trip, *old_rates, policy, get_applied_surge(job), old_surcharges)
-    price_job(new_trip, *rates, policy, surge, compute_job_surcharges(new_job, rates, state.zones, now_us, job))
+    price_job(new_trip, *rates, policy, surge, surcharges)
 
     fare = compute_changed_price(job.fare, old_trip.fare, new_trip.fare)
     pay = compute_changed_price(job.pay, old_trip.pay, new_trip.pay)

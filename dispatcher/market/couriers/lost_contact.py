@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from dispatcher.core import commands
 from dispatcher.core.formatting import format_choice, format_duration, format_percent, format_time
+from dispatcher.core.price_lists import get_tax_rate
 from dispatcher.core.reasons import Value, build_reason
 from dispatcher.core.times import duration_us, timestamp, timestamp_us
 from dispatcher.languages.reasons import format_reason
@@ -147,7 +148,7 @@ def _build_job_failed(state: MarketState, lost_job: LostJob, now_us: int) -> pb.
         job_id=lost_job.job_id,
         courier_id=lost_job.courier_id,
         reason=format_reason(SILENT),
-        postings=journal.build_lost_contact_postings(job, *shares, state.policy.tax_basis_points),
+        postings=journal.build_lost_contact_postings(job, *shares, get_tax_rate(state.policy)),
         fault=rule.fault,
         why=build_reason(
             pb.REASON_CODE_CONTACT_LOST,

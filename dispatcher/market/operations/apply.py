@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dispatcher.core.events import event_body
 from dispatcher.core.messages import copy_message
+from dispatcher.core.price_lists import read_prices
 from dispatcher.core.times import DAY_US, duration_us, timestamp_us
 from dispatcher.ledger.journal import sum_earnings
 from dispatcher.market.job_model import lifecycle
@@ -71,7 +72,7 @@ def operator_acted(state: MarketState, event: Event) -> None:
             state.people.own_limits[intervention.client_id] = copy_message(intervention.client_limits)
     if kind == pb.INTERVENTION_KIND_SET_CLIENT_TARIFF:
         state.people.client_tariffs.setdefault(intervention.client_id, []).append(
-            copy_message(intervention.client_tariff)
+            read_prices(intervention.client_tariff)
         )
 
     interrupted = state.incidents.find_interrupted(job_ids[0], courier_id) if job_ids else None
@@ -309,7 +310,7 @@ def pair_blocked(state: MarketState, event: Event) -> None:
 def policy_announced(state: MarketState, event: Event) -> None:
     body = event.policy_announced
     state.policy_history.announced = pb.AnnouncedPolicy(
-        policy=body.policy,
+        policy=read_prices(body.policy),
         announce_time=event.time,
         effective_time=body.effective_time,
         operator_id=body.operator_id,

@@ -41,7 +41,7 @@ def set_policy(state: MarketState, request: pb.SetPolicyRequest, context: Contex
         raise InvalidField("policy.currency_code", "must stay the same: open a new market for another currency")
     if state.policy.version:
         _check_caps(state, request.policy, now_us)
-        check_policy_zones(request.policy, state.zones)
+        check_policy_zones(with_defaults(request.policy), state.zones)
     check_roads(request.policy, state.roads)
     get_policy_time_zone(request.policy)  # raises InvalidField for an unknown zone
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 
 from dispatcher.core import commands
 from dispatcher.core.messages import copy_message
+from dispatcher.core.price_lists import get_tax_rate
 from dispatcher.ledger import journal
 from dispatcher.market.shared.job_checks import get_job_or_past
 from dispatcher.market.shared.plausibility import draft_flag
@@ -45,7 +46,7 @@ def draft_hold(state: MarketState, hold: Hold, postings: pb.Postings, now_us: in
     review.held_pay.extend(hold.pay)
     review.held_charges.extend(hold.charges)
 
-    postings.MergeFrom(journal.build_hold_postings(review, job.client_id, currency, state.policy.tax_basis_points))
+    postings.MergeFrom(journal.build_hold_postings(review, job.client_id, currency, get_tax_rate(state.policy)))
     flag_body.review_id = open_review(state, drafts, now_us, review).review_id
 
 
@@ -79,7 +80,7 @@ def fill_release(state: MarketState, event: pb.Event, past: commands.PastJob | N
 
     if review.outcome == pb.REVIEW_OUTCOME_OVERTURNED:
         postings = journal.build_release_postings(
-            review, body.job.client_id, state.policy.currency_code, state.policy.tax_basis_points
+            review, body.job.client_id, state.policy.currency_code, get_tax_rate(state.policy)
         )
         body.postings.MergeFrom(postings)
 

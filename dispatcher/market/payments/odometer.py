@@ -22,12 +22,12 @@ from dispatcher.market.job_model.stops import get_route
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.plans import route_metres
 from dispatcher.market.travel.whereabouts import TRAIL_GAP_US
+from dispatcher.pricing.choice import get_pay_share
 from dispatcher.pricing.tariffs import (
     BASIS_POINTS,
-    PARCELS,
-    URGENT,
-    WEIGHT,
-    ZONE,
+    LOAD_EXTRAS,
+    PERCENTAGE,
+    TRIP_EXTRAS,
     fill_price,
     is_flat,
     to_flat_rates,
@@ -229,12 +229,14 @@ def _compute_worth(state: MarketState, job: pb.Job, metres: int, seconds: int) -
     planned_s = sum(leg.seconds for leg in get_priced_legs(job)) * metres // trip_m
     extra_stops = min(len(get_route(job)) - 2, metres // JITTER_M)
     by_tariff = fill_price(pb.Price(), rates, metres, max(seconds, planned_s), extra_stops)
+    if share := get_pay_share(job):
+        by_tariff = share.of(by_tariff)
 
-    fixed_pay = sum(line.minor_units for line in job.pay.lines if line.kind in (ZONE, URGENT))
+    fixed_pay = sum(line.minor_units for line in job.pay.lines if line.kind in (*TRIP_EXTRAS, PERCENTAGE))
     by_tariff += fixed_pay * metres // trip_m
 
     # GPS cannot verify the load that a client declares, so load surcharges can at most double the trip's earnings.
-    load_pay = sum(line.minor_units for line in job.pay.lines if line.kind in (PARCELS, WEIGHT))
+    load_pay = sum(line.minor_units for line in job.pay.lines if line.kind in LOAD_EXTRAS)
     by_tariff += min(load_pay * metres // trip_m, by_tariff)
 
     by_floors = (terms.compute_due(seconds * SECOND, metres) for terms in state.job_floors(job))

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from dispatcher.core.errors import NotInMemory, WrongState
 from dispatcher.core.events import WITH_POSTINGS, event_body
 from dispatcher.core.messages import copy_message
+from dispatcher.core.price_lists import get_tax_rate, set_tax_rate
 from dispatcher.ledger import journal
 from dispatcher.ledger.accounts import COURIER_CASH
 from dispatcher.market.job_model import lifecycle
@@ -67,17 +68,17 @@ def rebill(state: MarketState, job: pb.Job, history: History, *, only_cash: bool
         only_cash: Post only the changes that result from a ride's cash, and leave holds untouched.
     """
     postings = pb.Postings(currency_code=job.fare.total.currency_code)
-    tax_basis_points = _find_tax_rate(state, history)
+    tax_millionths = _find_tax_rate(state, history)
 
     old_fare = job.money.fare_minor_units
     if not only_cash:
-        postings.MergeFrom(_rebill_prices(job, history, tax_basis_points))
+        postings.MergeFrom(_rebill_prices(job, history, tax_millionths))
         _supersede_holds(state, job, history)
 
     if job.kind == pb.JOB_KIND_RIDE and job.state == lifecycle.COMPLETED:
         postings.MergeFrom(_rebill_cash_tip(job, history))
     elif job.kind == pb.JOB_KIND_RIDE and job.state == lifecycle.FAILED:
-        postings.MergeFrom(_rebill_cash_fare(job, history, tax_basis_points))
+        postings.MergeFrom(_rebill_cash_fare(job, history, tax_millionths))
 
     postings.MergeFrom(_rebill_refunds(job, history, old_fare))
     return postings
@@ -132,29 +133,29 @@ def _iter_postings(history: History) -> Iterator[pb.Postings]:
 
 
 def _find_tax_rate(state: MarketState, history: History) -> int:
-    """Return the tax rate on the job's bill in basis points, or the current rate if none was logged."""
-    rates = (postings.tax_basis_points for postings in _iter_postings(history) if postings.HasField("tax_basis_points"))
-    return next(rates, state.policy.tax_basis_points)
+    """Return the tax rate on the job's bill in millionths, or the current rate if none was logged."""
+    rates = (get_tax_rate(postings) for postings in _iter_postings(history) if postings.HasField("tax_basis_points"))
+    return next(rates, get_tax_rate(state.policy))
 
 
 # --- Fare and pay
 
 
-def _rebill_prices(job: pb.Job, history: History, tax_basis_points: int) -> pb.Postings:
+def _rebill_prices(job: pb.Job, history: History, tax_millionths: int) -> pb.Postings:
     """Return postings for the difference between the job's prices and what was posted, and update its totals."""
     is_taken_back = job.outcome == pb.JOB_OUTCOME_TAKEN_BACK
     posted = _select_posted_legs(job, history, job.courier_id)
 
     bill = pb.Postings()
     if not is_taken_back:
-        journal.fill_completion(bill, job, job.courier_id, tax_basis_points)
+        journal.fill_completion(bill, job, job.courier_id, tax_millionths)
 
     # An hourly courier is paid for a job only if they kept its goods and finished it during a shift paid per job.
     is_paid = not job.paid_by_hour or any(leg.account == journal.COURIER for leg in posted)
     billed = [leg for leg in bill.legs if is_paid or leg.account != journal.COURIER]
 
     difference = journal.build_difference_postings(job, billed, posted)
-    difference.tax_basis_points = tax_basis_points
+    set_tax_rate(difference, tax_millionths)
     journal.add_to_totals(job.money, pb.Postings(legs=[leg for leg in difference.legs if leg.line != journal.TIP]))
     job.money.surge_charged_minor_units = 0 if is_taken_back else sum_surge(job.fare)
 
@@ -261,7 +262,7 @@ def _is_excess_a_tip(ride: pb.Job, history: History) -> bool:
     return False
 
 
-def _rebill_cash_fare(ride: pb.Job, history: History, tax_basis_points: int) -> pb.Postings:
+def _rebill_cash_fare(ride: pb.Job, history: History, tax_millionths: int) -> pb.Postings:
     """Adjust a failed ride's fare to match the cash paid in the car, without going below its other charges."""
     charged = 0
     other_charges = 0
@@ -278,6 +279,6 @@ def _rebill_cash_fare(ride: pb.Job, history: History, tax_basis_points: int) -> 
         for line in journal.to_price_lines(event.operator_acted.postings, journal.CLIENT)
     )
     fare = max(compute_fare_paid(ride) - added_charges, other_charges)
-    postings = journal.build_cash_fare_postings(ride, charged, fare, tax_basis_points)
+    postings = journal.build_cash_fare_postings(ride, charged, fare, tax_millionths)
     journal.add_to_totals(ride.money, postings)
     return postings

@@ -33,8 +33,8 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.whereabouts import TRAIL_GAP_US, is_ride_pickup
 from dispatcher.pricing import floors
-from dispatcher.pricing.prices import METER, TOP_UP, Waiting, compute_pay_share, count_follow_up
-from dispatcher.pricing.tariffs import BASIS_POINTS, MAX_SUM, div_round_half_up
+from dispatcher.pricing.prices import METER, TOP_UP, Waiting, compute_pay_share, count_follow_up, undo_discount
+from dispatcher.pricing.tariffs import BASIS_POINTS, MAX_SUM, div_round_half_up, get_full_line
 from gig.v1 import pb
 
 WAITING = pb.PRICE_LINE_KIND_WAITING
@@ -280,7 +280,10 @@ def _price_absence(waiting: pb.PriceLine, tariff: pb.Tariff | None, absent_us: i
     """Return the part of a waiting line that accrued during the courier's absence, in minor units."""
     if tariff is None:
         return 0
-    return min(waiting.minor_units, div_round_half_up(tariff.waiting_per_minute * absent_us, 60 * SECOND))
+
+    full_amount = get_full_line(waiting).minor_units
+    absent_amount = min(full_amount, div_round_half_up(tariff.waiting_per_minute * absent_us, 60 * SECOND))
+    return div_round_half_up(waiting.minor_units * absent_amount, max(full_amount, 1))
 
 
 def _settle_job(
@@ -373,7 +376,7 @@ def _check_final_fare(bill: _Bill, job: pb.Job, finding: Finding, cash_fare: int
     if excess <= 0:
         return
 
-    bill.withhold(compute_pay_share(job, excess), excess)
+    bill.withhold(compute_pay_share(job, undo_discount(job, excess)), excess)
     bill.hold.facts += [fact for fact in finding.facts if fact not in bill.hold.facts]
     if meter_lines:
         _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_METER, 0)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dispatcher.core.errors import NotAllowed
+from dispatcher.core.errors import InvalidField, NotAllowed
 from dispatcher.core.messages import copy_message
 from dispatcher.core.roles import Role
 from dispatcher.core.times import timestamp
@@ -13,7 +13,16 @@ from gig.v1 import pb
 
 # The maximum number of spreadsheet column headings stored in a profile. The oldest are dropped first.
 MAX_COLUMNS = 200
-OPERATOR_FIELDS = ("roles", "clear_roles", "employment_status", "hourly_wage", "clear_hourly_wage")
+MAX_SKILLS = 16
+OPERATOR_FIELDS = (
+    "roles",
+    "clear_roles",
+    "employment_status",
+    "hourly_wage",
+    "clear_hourly_wage",
+    "skills",
+    "clear_skills",
+)
 
 
 def get_profile(state: MarketState, person_id: str) -> pb.Profile:
@@ -49,6 +58,9 @@ def set_profile(state: MarketState, request: pb.SetProfileRequest, context: Cont
         profile.ClearField("hourly_wage")
     kept_roles = () if request.clear_roles else profile.roles
     profile.roles[:] = sorted({*kept_roles, *request.roles})
+    profile.skills[:] = sorted({*(() if request.clear_skills else profile.skills), *request.skills})
+    if len(profile.skills) > MAX_SKILLS:
+        raise InvalidField("skills", f"would give the person more than {MAX_SKILLS} skills: set clear_skills")
     for name in ("employment_status", "goods", "hourly_wage", "shares_phone"):
         if request.HasField(name):
             setattr(profile, name, getattr(request, name))

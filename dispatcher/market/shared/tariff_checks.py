@@ -10,7 +10,9 @@ import shapely
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.ids import PSEUDONYM
+from dispatcher.core.price_lists import EXTRA_KEY
 from dispatcher.market.state.market import MarketState
+from dispatcher.pricing.surcharges import get_group
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import pb
 
@@ -49,18 +51,27 @@ def describe_hidden_zone_prices(policy: pb.Policy, zones: ZoneSet) -> list[str]:
     warnings = []
     for field, tariffs in ("fares", policy.fares), ("pays", policy.pays):
         for tariff_index, tariff in enumerate(tariffs):
-            for index, row in enumerate(tariff.zone_prices):
-                for earlier in tariff.zone_prices[:index]:
+            for index, row in enumerate(tariff.extras):
+                for earlier in tariff.extras[:index]:
+                    if not _can_hide(earlier, row):
+                        continue
                     if covers(earlier.from_zone, row.from_zone) and covers(earlier.to_zone, row.to_zone):
                         warnings.append(
-                            f"{field}[{tariff_index}].zone_prices[{index}]: the price {_name_row(row)} never applies, "
-                            f"because the price {_name_row(earlier)} comes first. List the smaller zone first."
+                            f"{field}[{tariff_index}].extras[{index}]: the price {_name_row(row)} never applies, "
+                            f"because the price {_name_row(earlier)} comes first. List the narrower one first."
                         )
                         break
     return warnings
 
 
-def _name_row(row: pb.ZonePrice) -> str:
+def _can_hide(earlier: pb.Extra, row: pb.Extra) -> bool:
+    """Return whether an earlier row is an alternative to a row, and has no condition besides zones that it lacks."""
+    conditions = [field.name for field, _ in earlier.ListFields() if field.name in EXTRA_KEY]
+    names = set(conditions) - {"from_zone", "to_zone", "per"}
+    return get_group(earlier) == get_group(row) and all(getattr(earlier, name) == getattr(row, name) for name in names)
+
+
+def _name_row(row: pb.Extra) -> str:
     return f"from {row.from_zone or 'anywhere'} to {row.to_zone or 'anywhere'}"
 
 
@@ -84,7 +95,7 @@ def _find_unknown_zones(tariffs: Iterable[pb.Tariff], zones: ZoneSet) -> Iterato
     """Yield the field path and name of each referenced zone that is missing from ``zones``."""
     zone_names = {"", *(zone.name for zone in zones.zones)}
     for tariff_index, tariff in enumerate(tariffs):
-        for row_index, row in enumerate(tariff.zone_prices):
+        for row_index, row in enumerate(tariff.extras):
             for field, name in ("from_zone", row.from_zone), ("to_zone", row.to_zone):
                 if name not in zone_names:
-                    yield f"[{tariff_index}].zone_prices[{row_index}].{field}", name
+                    yield f"[{tariff_index}].extras[{row_index}].{field}", name

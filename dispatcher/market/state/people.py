@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import Self
 
 from dispatcher.core.messages import copy_message, copy_messages
+from dispatcher.core.price_lists import read_prices
 from dispatcher.core.redaction import Erased, redact_record
 from dispatcher.market.state.feature import (
     FeatureState,
@@ -52,7 +53,7 @@ class People(FeatureState):
             admissions={admission.courier_id: admission for admission in copy_messages(saved.admissions)},
             own_limits={row.client_id: copy_message(row.limits) for row in saved.own_limits},
         )
-        for tariff in copy_messages(saved.client_tariffs):
+        for tariff in map(read_prices, saved.client_tariffs):
             people.client_tariffs.setdefault(tariff.client_id, []).append(tariff)
         return people
 

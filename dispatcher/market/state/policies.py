@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import Self
 
 from dispatcher.core.messages import copy_message, copy_messages
+from dispatcher.core.price_lists import read_prices
 from dispatcher.core.redaction import Erased, redact_record
 from dispatcher.core.times import duration_us
 from dispatcher.market.state.feature import (
@@ -40,10 +41,15 @@ class PolicyHistory(FeatureState):
 
     @classmethod
     def restore(cls, saved: pb.MarketSnapshot) -> Self:
+        announced = None
+        if saved.HasField("announced"):
+            announced = copy_message(saved.announced)
+            announced.policy.CopyFrom(read_prices(saved.announced.policy))
+
         return cls(
-            earlier=copy_messages(saved.earlier_policies),
+            earlier=[read_prices(policy) for policy in saved.earlier_policies],
             past_wages=copy_messages(saved.past_wages),
-            announced=copy_message(saved.announced) if saved.HasField("announced") else None,
+            announced=announced,
         )
 
     def rename(self, erased: Erased, _touched: TouchedRecords) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dispatcher.core.messages import copy_message
+from dispatcher.core.price_lists import read_prices
 from dispatcher.ledger import journal
 from dispatcher.measures.accumulators import MIN_GROUP
 from dispatcher.measures.records.couriers import CourierRecord
@@ -18,7 +18,7 @@ from gig.v1 import pb
 def note_prices(records: Records, policy: pb.Policy) -> None:
     """Add a new policy to the price history. Call ``count_couriers_time`` first."""
     history = records.price_history
-    new = Prices(version=policy.version, since_us=records.now_us, policy=copy_message(policy))
+    new = Prices(version=policy.version, since_us=records.now_us, policy=read_prices(policy))
     if not history.prices or history.prices[-1].policy.currency_code != policy.currency_code:
         history.prices = [new]
         return
@@ -39,7 +39,9 @@ def note_prices(records: Records, policy: pb.Policy) -> None:
 
 
 def note_client_tariff(records: Records, tariff: pb.ClientTariff) -> None:
-    records.price_history.client_fares[tariff.client_id] = pb.Policy(version=tariff.version, fares=tariff.fares)
+    records.price_history.client_fares[tariff.client_id] = pb.Policy(
+        version=tariff.version, fares=read_prices(tariff).fares
+    )
 
 
 def find_effect(records: Records, job: pb.Job) -> JobEffect | None:

@@ -19,6 +19,7 @@ import numpy as np
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.messages import copy_message
+from dispatcher.core.price_lists import set_tax_rate
 from dispatcher.core.times import MINUTE_US, duration, timestamp
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.measures import Measures
@@ -223,7 +224,7 @@ def apply_instance_rules(policy: pb.Policy, parameters: Parameters) -> pb.Policy
     for name in ("travel", "surge", "nudges", "floors", "plausibility"):
         adapted.ClearField(name)
     adapted.currency_code = "USD"
-    adapted.tax_basis_points = 0
+    set_tax_rate(adapted, 0)
 
     adapted.travel.planar.CopyFrom(
         pb.PlanarTravel(

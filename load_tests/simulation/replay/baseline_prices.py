@@ -36,7 +36,8 @@ def check_currency(trace: Trace, behaviour: Behaviour, currency: str) -> None:
 
 def compute_trip_price(rates: Rates, metres: float, seconds: float) -> int:
     """Return the price of a trip in minor units."""
-    return fill_price(pb.Price(), rates, round(metres), round(seconds))
+    price = fill_price(pb.Price(), rates, round(metres), round(seconds))
+    return rates.share.of(price) if rates.share else price
 
 
 class BaselinePrices:

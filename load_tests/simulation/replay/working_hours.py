@@ -21,7 +21,7 @@ from dispatcher.core.times import HOUR_US, MINUTE_US, SECOND, timestamp_us
 from dispatcher.market import Market, queries
 from dispatcher.policy.defaults import get_policy_time_zone
 from dispatcher.pricing import floors
-from dispatcher.pricing.tariffs import to_rates
+from dispatcher.pricing.choice import find_usual_rates
 from geo.units import Floats
 from gig.v1 import pb
 from load_tests.random_streams import RngStream, draw
@@ -73,7 +73,7 @@ class Outlook:
         # Prefix sums of baseline pay, in request order.
         self._pay_until = list(accumulate(pays, initial=0.0))
 
-        rates = {tariff.kind: to_rates(tariff, policy.currency_code) for tariff in policy.pays}
+        rates = {kind: pay for kind, (_, pay) in find_usual_rates(policy).items()}
         jobs = []
         for baseline_pay, kind, (metres, seconds) in zip(pays, requests.kinds, baseline.trips, strict=True):
             tariff_pay = compute_trip_price(rates[kind], metres, seconds) if kind in rates else 0

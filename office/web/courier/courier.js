@@ -75,7 +75,9 @@ async function goOnline() {
   const last = state.work.courier?.profile;
   const position = await device.locate();
   await shift.sync(); // the end of the previous shift may still be queued
-  const online = { profile: { vehicleType, skills: last?.skills }, position };
+  // The server adds the skills that have a price, unless an operator has withdrawn them.
+  const skills = last?.skills?.filter((skill) => !state.policy.pricedSkills?.includes(skill));
+  const online = { profile: { vehicleType, skills }, position };
   if (link.isAway && shift.isHourly())
     await shift.tap("GoOnline", (occurredTime) => ({ online: { ...online, occurredTime } }), gettext("Go online"));
   else await act("GoOnline", { online: { ...online, clientTime: device.deviceTime() } });

@@ -56,8 +56,10 @@ export function paymentFields(stop, isInCar) {
     reasonField,
   );
 
+  const withDiscount = (fare) => (fare * BigInt(10_000 - (job.discountBasisPoints ?? 0)) + 5000n) / 10_000n;
   function computeDue() {
-    const due = (hasTaximeter ? amountOf(meter) : minorUnits(job.fare.total.minorUnits)) + dueBesidesFare(stop);
+    const due =
+      (hasTaximeter ? withDiscount(amountOf(meter)) : minorUnits(job.fare.total.minorUnits)) + dueBesidesFare(stop);
     return due > 0n ? due : 0n;
   }
   const computeReceived = () => (received.value ? amountOf(received) : computeDue());

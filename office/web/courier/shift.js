@@ -544,9 +544,10 @@ let policyDate = "";
 /** Fetch the policy settings that the page needs, on startup and then once a day. */
 async function readPolicy() {
   if (policyDate === localDate(now())) return;
-  const { capacities = [], fares, timeZone, jobs, payments, expenses, ratings } = await loadMarket();
+  const { fares, timeZone, jobs, payments, expenses, ratings } = await loadMarket();
   state.policy = {
-    vehicles: capacities.map(({ vehicleType }) => vehicleType),
+    vehicles: market.vehicleTypes,
+    pricedSkills: market.pricedSkills,
     timeZone: timeZone || "UTC",
     currency: market.currency,
     expenses,

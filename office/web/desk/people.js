@@ -2,6 +2,7 @@
 
 import { learnNames, loadListedCouriers, nameOf } from "/assets/desk/board.js";
 import { typedAmount } from "/assets/month/amounts.js";
+import { choicesOf, fieldsOf } from "/assets/month/tariff_fields.js";
 import { goodsChoice, newId } from "/assets/orders/fields.js";
 import {
   attempting,
@@ -52,10 +53,10 @@ function profileFields({ displayName = "", phone = "" } = {}) {
 }
 
 /**
- * Create the fields for how a courier is paid.
+ * Create the fields for how a courier is paid, and for the skills that have their own price.
  * @param {api.Profile} profile
  */
-function payFields({ hourlyWage } = {}) {
+function payFields({ hourlyWage, skills = [] } = {}) {
   const { code } = market.currency;
   const paidBy = choice({}, [
     ["policy", gettext("Market default")],
@@ -70,9 +71,12 @@ function payFields({ hourlyWage } = {}) {
     value: Number(hourlyWage) ? typedAmount(hourlyWage) : "",
   });
   const wageField = field(gettext("Gross hourly wage ({currency})", { currency: code }), wage);
+  const skillChoices = choicesOf([...new Set([...market.pricedSkills, ...skills])].map((skill) => [skill, skill]));
+  const granted = fieldsOf([["skills", gettext("Granted skills, from the next shift"), skillChoices]], { skills });
   const control = el(
     "div",
     { class: "stack" },
+    market.pricedSkills.length + skills.length > 0 && granted.elements[0],
     field(gettext("How the courier is paid"), paidBy, gettext("Takes effect from the next shift.")),
     wageField,
   );
@@ -84,8 +88,10 @@ function payFields({ hourlyWage } = {}) {
   show(true);
   const values = () => {
     if (control.hidden) return {};
-    if (paidBy.value === "policy") return { clearHourlyWage: true };
-    return { hourlyWage: wage.disabled ? "0" : minorUnitsOf(wage.value) };
+    const chosen = granted.read().skills;
+    const grant = String(chosen.toSorted()) === String(skills) ? {} : { skills: chosen, clearSkills: true };
+    if (paidBy.value === "policy") return { ...grant, clearHourlyWage: true };
+    return { ...grant, hourlyWage: wage.disabled ? "0" : minorUnitsOf(wage.value) };
   };
   return { control, show, values };
 }

@@ -2,7 +2,7 @@
 
 import { policyPreview } from "/assets/month/policy_preview.js";
 import { latestPolicy, openMarketTariff, openMarketWage, pendingNote } from "/assets/month/tariff.js";
-import { ask } from "/assets/shared/calls.js";
+import { ask, learnPolicy } from "/assets/shared/calls.js";
 import { $, attempting, button, choice, choose, el, table } from "/assets/shared/elements.js";
 import { epoch, seconds, span, when } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
@@ -59,6 +59,7 @@ export async function showPolicy() {
       ask("OversightService/ComparePolicy", {}),
     ]);
     notice = seconds(policy.noticePeriod);
+    learnPolicy(announced?.policy ?? policy);
     $("policy-now").textContent = [
       gettext("Current policy: “{name}”, version {version}.", policy),
       notice

@@ -2,7 +2,8 @@
 
 import { typedAmount } from "/assets/month/amounts.js";
 import { policyPreview } from "/assets/month/policy_preview.js";
-import { tariffEditor } from "/assets/month/tariff_editor.js";
+import { hasConditions, tariffEditor } from "/assets/month/tariff_editor.js";
+import { fieldsOf, numberOf } from "/assets/month/tariff_fields.js";
 import { ask, loadMarket, loadZones } from "/assets/shared/calls.js";
 import { attempting, badge, button, el, errorLine, field, openDialog, toast } from "/assets/shared/elements.js";
 import { epoch, seconds, span, when } from "/assets/shared/formats.js";
@@ -65,7 +66,11 @@ export async function openTariff(clientId) {
     ask("OperationsService/GetClientTariff", { clientId }),
     ask("PeopleService/GetProfile", { personId: clientId }),
   ]);
-  const content = [];
+  const discount = fieldsOf([["discountBasisPoints", gettext("Discount in %"), numberOf(100, 100)]], tariff);
+  const warning = gettext(
+    "You fund the discount: courier pay stays the same. Any pay above the fare is held for review unless GPS data confirms the trip.",
+  );
+  const content = [...discount.elements, el("p", { class: "notice" }, warning)];
   const editors = [...new Set(policy.fares.map(({ kind }) => kind))].flatMap((kind) => {
     const usual = policy.fares.filter((fare) => fare.kind === kind);
     const own = (tariff.fares ?? []).filter((fare) => fare.kind === kind);
@@ -76,7 +81,7 @@ export async function openTariff(clientId) {
     content.push(el("label", { class: "check" }, isOwn, el("strong", {}, OWN[kind])));
     const ofKind = (own.length ? own : usual).map((fare, _, fares) => {
       const replaced = usual.find(({ name }) => name === fare.name) ?? usual.at(-1);
-      const editor = tariffEditor(titleOf(OWN[kind], fare), fare, zones, replaced);
+      const editor = tariffEditor(titleOf(OWN[kind], fare), fare, zones, { usual: replaced });
       content.push(fares.length > 1 && el("h3", {}, titleOf(KINDS[kind], fare)), editor.element);
       return editor;
     });
@@ -97,6 +102,7 @@ export async function openTariff(clientId) {
       clientId,
       fares: editors.filter(({ element }) => !element.disabled).map(({ read }) => read()),
       clearFares: true,
+      discountBasisPoints: discount.read().discountBasisPoints ?? 0,
       basedOnVersion: tariff.version ?? 0,
     };
     await write("OperationsService/SetClientTariff", request, form);
@@ -160,13 +166,48 @@ function openPolicyForm({ title, hint, content, name, read }, edited, onPublishe
 /** Open the editor for the market's tariffs. `name` is "fares" or "pays". Throws if they can't be loaded. */
 export async function openMarketTariff(name, onPublished) {
   const [edited, zones] = await Promise.all([latestPolicy(), zoneNames()]);
-  const editors = edited.policy[name].map((tariff) => tariffEditor(titleOf(KINDS[tariff.kind], tariff), tariff, zones));
+  const list = el("div", { class: "stack" });
+  const readers = new Map();
+  /** @param {api.Tariff} tariff */
+  const sectionOf = (tariff, isNew = false) => {
+    const title = isNew ? gettext("New tariff") : titleOf(KINDS[tariff.kind], tariff);
+    const { element, read } = tariffEditor(title, tariff, zones, { isPay: name === "pays", isNew });
+    const edit = (change) => () => {
+      change();
+      list.dispatchEvent(new Event("input", { bubbles: true })); // discards the preview
+    };
+    const action = (text, change) => button(text, edit(change), { class: "small" });
+    const add = () => {
+      const added = sectionOf({ ...read(), name: "" }, true);
+      section.before(added);
+      added.querySelector("input").focus();
+    };
+    const actions =
+      isNew || hasConditions(tariff)
+        ? [
+            action(gettext("Move up"), () => section.previousElementSibling?.before(section)),
+            action(gettext("Remove this tariff"), () => section.remove()),
+          ]
+        : [action(gettext("Add a class or time of day"), add)];
+    const section = el(
+      "section",
+      { class: "stack" },
+      el("h3", {}, title),
+      element,
+      el("div", { class: "buttons" }, ...actions),
+    );
+    readers.set(section, read);
+    return section;
+  };
+  list.append(...edited.policy[name].map((tariff) => sectionOf(tariff)));
   const form = {
     title: name === "fares" ? gettext("Edit fares") : gettext("Edit pay"),
-    hint: gettext("Amounts are in {currency} and apply to new jobs.", { currency: market.currency.code }),
-    content: editors.flatMap(({ element }) => [el("h3", {}, element.ariaLabel), element]),
+    hint: gettext("Amounts are in {currency}. Each new job gets the first tariff that fits.", {
+      currency: market.currency.code,
+    }),
+    content: [list],
     name,
-    read: () => editors.map(({ read }) => read()),
+    read: () => [...list.children].map((section) => readers.get(section)()),
   };
   openPolicyForm(form, edited, onPublished);
 }

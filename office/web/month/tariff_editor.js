@@ -1,35 +1,30 @@
 // The editor for one tariff, with example prices that the server computes as the fields change.
-import { typedAmount } from "/assets/month/amounts.js";
+import {
+  choiceOf,
+  choicesOf,
+  fieldsOf,
+  listOf,
+  MINUTES,
+  MONEY,
+  numberOf,
+  OPTIONAL_MONEY,
+  TIMES,
+  textOf,
+  YES_OR_NO,
+} from "/assets/month/tariff_fields.js";
+import { amountsOf } from "/assets/shared/amounts.js";
 import { ask } from "/assets/shared/calls.js";
-import { button, choice, el, field, iconButton, table } from "/assets/shared/elements.js";
-import { distance, minutes, seconds } from "/assets/shared/formats.js";
+import { el, table } from "/assets/shared/elements.js";
+import { distance, minutes, vehicleName } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
-import { amountAttributes, market, minorUnitsOf, money } from "/assets/shared/money.js";
+import { market, money } from "/assets/shared/money.js";
 
 const PAUSE_MS = 250;
 const DELIVERY = "JOB_KIND_DELIVERY";
 
-// Field types. Each defines how to create a control for a value, and how to parse the control's text.
-const numberInput = (value, max, step) => el("input", { type: "number", min: 0, max, step, required: true, value });
-const MONEY = {
-  create: (value) => el("input", { ...amountAttributes(), required: true, value: typedAmount(value) }),
-  read: minorUnitsOf,
-};
-const COUNT = { create: (value = 0) => numberInput(value, 50_000, 1), read: Number };
-const KM = { create: (value = 0) => numberInput(value / 1000, 10_000, "any"), read: (text) => Math.round(text * 1000) };
-const MINUTES = {
-  create: (value) => numberInput(seconds(value) / 60, 1440, "any"),
-  read: (text) => (Number(text) ? `${Math.round(text * 60)}s` : undefined),
-};
-const zoneOf = (names) => ({
-  create: (value = "") => {
-    const options = [...new Set(["", ...names, value])].map((name) => [name, name || gettext("anywhere")]);
-    return Object.assign(choice({}, options), { value });
-  },
-  read: String,
-});
-
-const OF_TRIP = [
+const NAME = ["name", gettext("Name"), textOf({ maxlength: 40 })];
+const SHARE = ["fareShareBasisPoints", gettext("Share of the fare in %, instead of rates"), numberOf(100, 100)];
+const RATES = [
   ["base", gettext("Per job"), MONEY],
   ["perKm", gettext("Per kilometre"), MONEY],
   ["perMinute", gettext("Per minute"), MONEY],
@@ -37,92 +32,110 @@ const OF_TRIP = [
   ["minimum", gettext("Minimum"), MONEY],
   ["waitingPerMinute", gettext("Waiting, per minute"), MONEY],
   ["waitingFree", gettext("Free waiting (minutes)"), MINUTES],
-  ["urgent", gettext("Per urgent job"), MONEY],
-  ["urgentWithin", gettext("Urgent if due within (minutes)"), MINUTES],
 ];
-const OF_LOAD = [
-  ["perParcel", gettext("Per extra parcel"), MONEY],
-  ["includedParcels", gettext("Parcels included"), COUNT],
-  ["perKg", gettext("Per extra kg"), MONEY],
-  ["includedKg", gettext("Kilograms included"), COUNT],
-];
-const ADDS = ["amount", gettext("Adds"), MONEY];
-const FLAT = {
-  create: (isFlat) => {
-    const options = [
-      ["", gettext("Surcharge")],
-      ["flat", gettext("Flat price")],
-    ];
-    return Object.assign(choice({}, options), { value: isFlat ? "flat" : "" });
-  },
-  read: Boolean,
+const BANDS = {
+  label: gettext("Add a distance band"),
+  hint: gettext("A band can change the rate from its distance on. Only the highest band reached adds its amount."),
+  columns: [
+    ["fromMetres", gettext("From km"), numberOf(10_000, 1000)],
+    ["perKm", gettext("New rate per km"), OPTIONAL_MONEY],
+    ["amount", gettext("Adds"), MONEY],
+  ],
 };
+const UNITS = [
+  ["", gettext("job")],
+  ["EXTRA_UNIT_PERSON", gettext("passenger")],
+  ["EXTRA_UNIT_PARCEL", gettext("parcel")],
+  ["EXTRA_UNIT_KG", "kg"],
+];
 
-/** Create the fields for a record. Each of `columns` is [name, label, type]. `usual` has amounts to show as hints. */
-function fieldsOf(columns, record, usual) {
-  const controls = columns.map(([name, , type]) => type.create(record[name]));
-  const hint = (name) => gettext("Policy: {amount}", { amount: money(usual[name], market.currency) });
+function describeExtras(zones) {
+  const zone = choiceOf([["", gettext("anywhere")], ...zones.map((name) => [name, name])]);
   return {
-    elements: columns.map(([name, label, type], index) =>
-      field(label, controls[index], usual && type === MONEY && hint(name)),
-    ),
-    read: () => Object.fromEntries(columns.map(([name, , type], index) => [name, type.read(controls[index].value)])),
+    label: gettext("Add an extra"),
+    hint: gettext("Extras add up, in this order. Of those with the same name, only the first that fits applies."),
+    columns: [
+      ["name", gettext("Name on the bill"), textOf({ maxlength: 40 })],
+      ["amount", gettext("Amount"), MONEY],
+      ["basisPoints", gettext("Or percent"), numberOf(1000, 100)],
+    ],
+    conditions: [
+      ["fromZone", gettext("From zone"), zone],
+      ["toZone", gettext("To zone"), zone],
+      ["per", gettext("For each"), choiceOf(UNITS)],
+      ["included", gettext("Number included"), numberOf(50_000)],
+      ["dueWithin", gettext("Urgent if due within (minutes)"), MINUTES],
+      ...TIMES,
+      ["booked", gettext("Only if booked ahead"), YES_OR_NO],
+      ["flat", gettext("Flat price: replaces the trip price"), YES_OR_NO],
+      ["fee", gettext("Fee: no surge, and not shared"), YES_OR_NO],
+    ],
   };
 }
 
-/** Create an editable list of records, with buttons to add and remove rows. */
-function listOf(label, hint, columns, records, changed) {
-  const rows = new Set();
-  const add = (record) => {
-    const row = fieldsOf(columns, record);
-    const remove = iconButton("close", gettext("Remove this row"), () => {
-      rows.delete(row);
-      line.remove();
-      more.focus();
-      changed();
-    });
-    const line = el("div", { class: "tariff-row" }, ...row.elements, remove);
-    rows.add(row);
-    more.parentElement.before(line);
-    return line;
+/** @param {api.Tariff} tariff */
+export const hasConditions = (tariff) =>
+  ["vehicleTypes", "skill", "loadOver", "fromHour", "untilHour", "weekdays", "holidays"].some((name) => tariff[name]);
+
+/**
+ * Create the fields that say which jobs a tariff is for.
+ * @param {api.Tariff} tariff
+ */
+function conditionsOf(tariff) {
+  const vehicles = [...new Set([...market.vehicleTypes, ...(tariff.vehicleTypes ?? [])])];
+  const skill = textOf({ pattern: "[a-z0-9_]{1,40}", title: gettext("Use lower-case letters, digits and _.") });
+  const needs = [
+    NAME,
+    ["skill", gettext("Needs the skill"), skill],
+    [
+      "vehicleTypes",
+      gettext("Needs one of these vehicles"),
+      choicesOf(vehicles.map((type) => [type, vehicleName(type)])),
+    ],
+    ...TIMES,
+  ];
+  const loads = amountsOf(tariff.kind).map(({ name, label, max, unit }) => [
+    name,
+    gettext("{amount}: more than", { amount: label }),
+    numberOf(max, unit),
+  ]);
+  const [main, load] = [fieldsOf(needs, tariff), fieldsOf(loads, tariff.loadOver ?? {})];
+  const read = () => {
+    const loadOver = { ...tariff.loadOver, ...load.read() };
+    return { ...main.read(), loadOver: Object.values(loadOver).some((limit) => limit >= 0) ? loadOver : undefined };
   };
-  const addEmpty = () => {
-    add({}).querySelector("input, select").focus();
-    changed();
-  };
-  const more = button(label, addEmpty, { icon: "add", class: "small" });
-  const element = el("div", { class: "stack" }, el("p", { class: "quiet" }, hint), el("div", {}, more));
-  for (const record of records ?? []) add(record);
-  return { element, read: () => [...rows].map((row) => row.read()) };
+  return { elements: [...main.elements, ...load.elements], read };
 }
 
 /**
  * Return [description, ExampleJob] pairs that illustrate each component of a tariff.
  * @param {api.Tariff} tariff
  */
-function examplesOf({ kind, zonePrices, distanceBands, urgent }) {
+function examplesOf({ kind, extras, distanceBands }) {
   const trip = (metres, about, more) => {
     const tripS = Math.min(Math.round(metres / 250) * 60, 86_400); // 15 km/h
     return [
       [distance(metres), minutes(tripS), about].filter(Boolean).join(" · "),
-      { metres, duration: `${tripS}s`, load: { parcels: Number(kind === DELIVERY) }, ...more },
+      { metres, duration: `${tripS}s`, load: kind === DELIVERY ? { parcels: 1 } : { persons: 1 }, ...more },
     ];
   };
   const between = ({ fromZone, toZone }) =>
     trip(2000, [fromZone, toZone].map((name) => name || gettext("anywhere")).join(" → "), { fromZone, toZone });
   return [
     trip(2000),
-    trip(Math.max(8000, ...distanceBands.map(({ fromMetres }) => fromMetres))),
+    trip(Math.max(8000, ...distanceBands.map(({ fromMetres = 0 }) => fromMetres + 1000))),
     kind === DELIVERY && trip(2000, gettext("12 parcels, 90 kg"), { load: { parcels: 12, weightGrams: 90_000 } }),
-    Number(urgent) && trip(2000, gettext("urgent"), { urgent: true }),
-    ...zonePrices.slice(-2).map(between),
+    extras.some(({ dueWithin }) => dueWithin) && trip(2000, gettext("urgent"), { urgent: true }),
+    ...extras
+      .filter(({ fromZone, toZone }) => fromZone || toZone)
+      .slice(-2)
+      .map(between),
   ].filter(Boolean);
 }
 
 /** @param {api.Tariff} tariff */
 async function pricedExamples(tariff) {
-  if (Number(tariff.urgent) && !tariff.urgentWithin)
-    throw new Error(gettext("Enter the time limit for urgent jobs, in minutes."));
+  if (tariff.fareShareBasisPoints) return [];
   const examples = examplesOf(tariff);
   const { prices } = await ask("OperationsService/PreviewTariff", { tariff, examples: examples.map(([, job]) => job) });
   /**
@@ -141,11 +154,11 @@ async function pricedExamples(tariff) {
 
 /**
  * Create a tariff editor, whose `read()` returns the edited Tariff. `zones` lists the market's zone names. For a
- * client's custom tariff, `usual` is the tariff that it overrides.
+ * client's custom tariff, `usual` is the tariff that it overrides. A tariff that `isNew` gets fields for conditions.
  * @param {string} label
  * @param {api.Tariff} tariff
  */
-export function tariffEditor(label, tariff, zones, usual = null) {
+export function tariffEditor(label, tariff, zones, { usual = null, isPay = false, isNew = false } = {}) {
   let timer = 0;
   const examples = el("div", { class: "stack examples" });
   const show = async () => {
@@ -156,38 +169,33 @@ export function tariffEditor(label, tariff, zones, usual = null) {
     if (asked === timer) examples.replaceChildren(...content);
   };
   const changed = () => {
+    prices.hidden = prices.disabled = Boolean(share.read().fareShareBasisPoints);
     clearTimeout(timer);
     timer = setTimeout(show, PAUSE_MS);
   };
-  const groups = (tariff.kind === DELIVERY ? [OF_TRIP, OF_LOAD] : [OF_TRIP]).map((columns) =>
-    fieldsOf(columns, tariff, usual),
+  const conditions = isNew || hasConditions(tariff) ? conditionsOf(tariff) : fieldsOf([], tariff);
+  const share = fieldsOf(isPay ? [SHARE] : [], tariff);
+  const rates = fieldsOf(RATES, tariff, usual);
+  const bands = listOf(BANDS, tariff.distanceBands, changed);
+  const extras = listOf(describeExtras(zones), tariff.extras, changed);
+  const read = () => {
+    const { kind, name, holidays } = tariff;
+    const amounts = prices.disabled ? {} : { ...rates.read(), distanceBands: bands.read(), extras: extras.read() };
+    return /** @type {api.Tariff} */ ({ kind, name, holidays, ...conditions.read(), ...share.read(), ...amounts });
+  };
+  const prices = el(
+    "fieldset",
+    { class: "stack" },
+    el("div", { class: "fields" }, ...rates.elements),
+    bands.element,
+    extras.element,
   );
-  const bands = listOf(
-    gettext("Add a distance band"),
-    gettext("Only the highest band a trip reaches is added."),
-    [["fromMetres", gettext("From km"), KM], ADDS],
-    tariff.distanceBands,
-    changed,
+  const entries = el(
+    "div",
+    { class: "stack" },
+    el("div", { class: "tariff-row" }, ...conditions.elements, ...share.elements),
+    prices,
   );
-  const byZone = listOf(
-    gettext("Add a price by zone"),
-    gettext("The first row that matches the pickup and drop-off applies. A flat price replaces the normal trip price."),
-    [
-      ["fromZone", gettext("From zone"), zoneOf(zones)],
-      ["toZone", gettext("To zone"), zoneOf(zones)],
-      ["flat", gettext("Price type"), FLAT],
-      ["amount", gettext("Amount"), MONEY],
-    ],
-    tariff.zonePrices,
-    changed,
-  );
-  const read = () =>
-    Object.assign(
-      { ...tariff, distanceBands: bands.read(), zonePrices: byZone.read() },
-      ...groups.map((group) => group.read()),
-    );
-  const rates = groups.map(({ elements }) => el("div", { class: "fields" }, ...elements));
-  const entries = el("div", { class: "stack" }, ...rates, bands.element, zones.length > 0 && byZone.element);
   const element = el("fieldset", { class: "tariff-editor", "aria-label": label, oninput: changed }, entries, examples);
   changed();
   return { element, read };

@@ -237,6 +237,35 @@ export function kindChoice(policy) {
   return { select, element: made };
 }
 
+/** The selector for a class that a client can ask for: a tariff's vehicles or skill. Loads choose their own class. */
+export class ClassChoice {
+  select = choice({}, []);
+  element = field(gettext("Class"), this.select);
+
+  /**
+   * Offer the classes for a kind of job, and select what `order` asks for.
+   * @param {api.Tariff[]} fares
+   * @param {Partial<api.JobSpec>} order
+   */
+  show(fares, kind, order) {
+    const keyOf = (vehicleTypes = [], skills = []) => JSON.stringify({ vehicleTypes, skills });
+    const labels = new Map([[keyOf(), gettext("Standard")]]);
+    // Of the tariffs for one class, the last is the most general, such as "van" after "van at night".
+    for (const { name, vehicleTypes, skill } of fares.filter((fare) => fare.kind === kind))
+      if (vehicleTypes || skill) labels.set(keyOf(vehicleTypes, skill ? [skill] : []), name);
+    this.element.hidden = labels.size < 2;
+    const ordered = order.kind === kind ? keyOf(order.vehicleTypes, order.skills) : keyOf();
+    if (!labels.has(ordered)) labels.set(ordered, gettext("As ordered"));
+    this.select.replaceChildren(...choice({}, [...labels]).children);
+    this.select.value = ordered;
+  }
+
+  /** @returns {Partial<api.JobSpec>} */
+  read() {
+    return JSON.parse(this.select.value);
+  }
+}
+
 /** Create the selector for a delivery's type of goods. `unspecified` is the label of the default option. */
 export const goodsChoice = (unspecified) =>
   choice({}, [

@@ -4,6 +4,7 @@ import { typedAmount } from "/assets/month/amounts.js";
 import { changeSentence, JobEdit, orderOf } from "/assets/orders/edit.js";
 import {
   AddressField,
+  ClassChoice,
   ClientField,
   DELIVERY,
   goodsChoice,
@@ -215,6 +216,7 @@ class OrderForm {
     const kinds = kindChoice(policy);
     this.kind = kinds.select;
     this.kindField = kinds.element;
+    this.fareClass = new ClassChoice();
     this.pickup = this.#addressField(gettext("Pickup"));
     this.dropoff = this.#addressField(gettext("Drop-off"));
     this.#stops = [this.pickup, this.dropoff];
@@ -253,7 +255,11 @@ class OrderForm {
     ]);
     this.takesCash = policy.payments?.mostCashMinorUnits !== "0";
     if (this.takesCash && policy.payments?.ridesPaidInCar) this.payment.value = "car";
-    this.agreedFare = field(gettext("Agreed price (optional)"), this.inputs.agreedFareMinorUnits);
+    this.agreedFare = field(
+      gettext("Agreed price (optional)"),
+      this.inputs.agreedFareMinorUnits,
+      gettext("Replaces any discount. The courier’s pay changes with it."),
+    );
     this.ofKind = el("div", { class: "stack" });
     this.addStop = button(gettext("Add a stop"), () => this.#addStop(), { icon: "add", class: "plain small" });
     this.rememberLine = el(
@@ -267,7 +273,8 @@ class OrderForm {
     this.error = errorLine();
     this.hint = el("p", { class: "quiet" });
     this.canvas = el("div", { class: "map" });
-    for (const control of [this.kind, this.payment, ...this.#controls()]) control.addEventListener("change", changed);
+    for (const control of [this.kind, this.fareClass.select, this.payment, ...this.#controls()])
+      control.addEventListener("change", changed);
     // Also reprice on "input". "change" fires only on the next tap, and the new price would move the button mid-tap.
     for (const amount of [...Object.values(this.amounts), this.inputs.agreedFareMinorUnits])
       amount.addEventListener("input", changed);
@@ -318,7 +325,8 @@ class OrderForm {
     this.dropoff.input.labels[0].textContent = words.dropoff;
     inputs.instructions.placeholder = words.notesExample;
     const parts = this.#kind === RIDE ? this.#rideFields(contact) : this.#deliveryFields(contact);
-    this.ofKind.replaceChildren(...parts.filter(Boolean));
+    this.fareClass.show(this.policy.fares, this.#kind, this.#order);
+    this.ofKind.replaceChildren(this.fareClass.element, ...parts.filter(Boolean));
     this.when.value = ["pickupAfter", "dropoffBefore"].find((name) => inputs[name].value) ?? "";
   }
 
@@ -732,7 +740,7 @@ class OrderForm {
           withTexts && (ordered.details || text(notes)) ? { ...ordered.details, instructions: text(notes) } : undefined,
       })),
     };
-    Object.assign(spec, this.#times(order));
+    Object.assign(spec, this.#times(order), this.fareClass.read());
     spec.load = { ...order.load, ...this.#load() };
     if (this.#kind === RIDE) spec.paysCash = this.payment.value === "car";
     else

@@ -135,11 +135,21 @@ export async function withNames(message) {
   return message;
 }
 
+/**
+ * Note a policy's kinds of jobs, vehicles and priced skills in `market`.
+ * @param {api.Policy} policy
+ */
+export function learnPolicy({ fares, pays, capacities = [] }) {
+  market.hasRides = fares.some(({ kind }) => kind === "JOB_KIND_RIDE");
+  market.vehicleTypes = capacities.map(({ vehicleType }) => vehicleType);
+  market.pricedSkills = [...new Set([...fares, ...pays].map(({ skill }) => skill).filter(Boolean))];
+}
+
 /** Fetch and return the market's policy, and set the currency and time zone used for formatting. */
 export async function loadMarket() {
   const { policy, currencyDigits = 0 } = await ask("OversightService/GetPolicy");
   market.currency = { code: policy.currencyCode, digits: currencyDigits };
-  market.hasRides = policy.fares.some(({ kind }) => kind === "JOB_KIND_RIDE");
+  learnPolicy(policy);
   useTimeZone(policy.timeZone || "UTC");
   return policy;
 }

@@ -16,6 +16,11 @@ export const sum = (amounts) => amounts.reduce((total, amount) => total + amount
 export const market = {
   currency: { code: "", digits: 0 },
   hasRides: false,
+  /** @type {api.VehicleType[]} */
+  vehicleTypes: [],
+  // The skills that select a tariff, which operators grant.
+  /** @type {string[]} */
+  pricedSkills: [],
   ahead: 0,
   get time() {
     return Date.now() / 1000 + this.ahead;

@@ -32,6 +32,7 @@ def invite(
     person_id: PersonId,
     name: Name = None,
     phone: Phone = None,
+    skill: Annotated[list[str] | None, typer.Option(help="A skill to grant, such as one with its own price.")] = None,
     days: Annotated[float, typer.Option(min=0.00002, max=30, help="Days until the link expires.")] = 3,
     qr: Annotated[Path | None, typer.Option(help="Write the QR code to this .svg or .png file.")] = None,
     as_json: options.Json = False,
@@ -43,9 +44,9 @@ def invite(
     with server.client() as client:
         response = client.invite(person_id, roles.split(","), timedelta(days=days))
         profile_roles = set(response.invitation.roles) & {Role.CLIENT, Role.COURIER}
-        if profile_roles or name or phone:
+        if profile_roles or name or phone or skill:
             request = pb.SetProfileRequest(
-                person_id=person_id, display_name=name, phone=phone, roles=sorted(profile_roles)
+                person_id=person_id, display_name=name, phone=phone, roles=sorted(profile_roles), skills=skill
             )
             client.call(request)
 

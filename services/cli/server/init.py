@@ -21,9 +21,11 @@ from babel.numbers import get_territory_currencies
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import parse_enum_value, value_name
 from dispatcher.core.money import DIGITS, format_decimal, get_currency_digits, parse_decimal
+from dispatcher.core.price_lists import MILLIONTHS
 from dispatcher.core.time_zones import find_similar_zone, parse_time_zone
 from dispatcher.core.validation import find_message_violations
 from dispatcher.market.travel.speeds import PROFILES
+from dispatcher.pricing.tariffs import BASIS_POINTS, Share
 from geo.travel.models import Profile
 from geo.travel.roads.files import RoadsError, get_network_folder
 from gig.v1 import pb
@@ -47,7 +49,7 @@ QUESTIONS = {
     "time_zone": "Time zone",
     "currency": "Currency",
     "tax": "Tax included in your prices, in percent",
-    "kind": "Job type: delivery or rides",
+    "kind": "Job type: delivery, rides or both",
     "goods": "What you mostly deliver: meals (cooked to order), express (ready and urgent) or parcels (multi-drop)",
     "vehicles": "Vehicles, separated by commas: foot, bicycle, cargo_bike, motorcycle, car, van",
     "price": "Price per job, including tax",
@@ -56,6 +58,8 @@ QUESTIONS = {
     "paid_by": "Pay couriers per job or per hour: job or hour",
     "hourly_wage": "Gross hourly wage",
     "dispatch": "Dispatch mode: assign (automatic) or propose (you assign each job with one click)",
+    "pay_as": "Is the pay for a job a rate, or a share of the fare: rate or share",
+    "pay_share": "Courier's share of the fare without tax, in percent",
     "pay": "Courier pay per job",
     "pay_per_km": "Additional courier pay per km",
     "firm": "Company name, shown on tracking pages",
@@ -72,6 +76,7 @@ OPTIONAL = {
     "office_phone": "",
     "paid_by": "",
     "dispatch": "",
+    "pay_as": "",
     "price_per_km": "0",
     "pay_per_km": "0",
     "backups": "",
@@ -114,6 +119,7 @@ def init(
     paid_by: Annotated[str | None, _build_option("paid_by", "hour if --hourly-wage is set, otherwise job")] = None,
     hourly_wage: Annotated[str | None, _build_option("hourly_wage")] = None,
     dispatch: Annotated[str | None, _build_option("dispatch", "assign")] = None,
+    pay_share: Annotated[str | None, _build_option("pay_share")] = None,
     pay: Annotated[str | None, _build_option("pay")] = None,
     pay_per_km: Annotated[str | None, _build_option("pay_per_km", "0")] = None,
     backups: Annotated[str | None, _build_option("backups", "a few in the data directory")] = None,
@@ -124,14 +130,19 @@ def init(
     """Create the settings, policy and map for a new market in a directory, ready for `gig serve`.
 
     You are prompted for any values that you do not pass as options. To run without prompts, specify the city, time
-    zone, currency, tax, kind, vehicles, price, and either pay or hourly wage. OpenStreetMap extracts are available from
-    https://extract.bbbike.org.
+    zone, currency, tax, kind, vehicles, price, and the pay, pay share or hourly wage. OpenStreetMap extracts are
+    available from https://extract.bbbike.org.
     """
     if hourly_wage is not None and paid_by == "job":
         fail("--hourly-wage only applies to --paid-by hour", USAGE)
     if not paid_by:
         # Without --hourly-wage, this stays None, so that the user is prompted.
         paid_by = "hour" if hourly_wage else hourly_wage
+
+    has_rates = pay is not None or pay_per_km is not None
+    if has_rates and pay_share is not None:
+        fail("--pay-share replaces --pay and --pay-per-km", USAGE)
+    pay_as = "share" if pay_share is not None else "rate" if has_rates else None
 
     interview = Interview(
         {
@@ -150,6 +161,8 @@ def init(
             "paid_by": paid_by,
             "hourly_wage": hourly_wage,
             "dispatch": dispatch,
+            "pay_as": pay_as,
+            "pay_share": pay_share,
             "pay": pay,
             "pay_per_km": pay_per_km,
             "backups": backups,
@@ -217,7 +230,7 @@ class Interview:
 
     def __init__(self, options: Mapping[str, str | None]) -> None:
         unused_rate = "pay" if options["paid_by"] == "hour" else "hourly_wage"
-        optional = {*OPTIONAL, unused_rate}
+        optional = {*OPTIONAL, unused_rate, "pay" if options["pay_as"] == "share" else "pay_share"}
         missing = [_to_flag(name) for name, text in options.items() if text is None and name not in optional]
         if missing and not _has_terminal():
             fail(f"cannot prompt without a terminal, so these options are required: {', '.join(missing)}", USAGE)
@@ -261,15 +274,13 @@ def _ask_choices(interview: Interview, folder: Path) -> Choices:
     country, zone_centre = _locate_time_zone(zone)
     local_currency = next(iter(get_territory_currencies(country)), None)
     currency = ask("currency", _parse_currency, local_currency)
-    tax_basis_points = ask("tax", partial(parse_decimal, digits=2, minimum=0, maximum=10_000), "0")
+    tax = ask("tax", partial(parse_decimal, digits=3, minimum=0, maximum=100_000), "0") * 10
 
     kind = ask("kind", _parse_kind, "delivery")
+    goods = pb.GOODS_UNSPECIFIED if kind == "rides" else ask("goods", _parse_goods, "express")
+    suggested_vehicle = "car"
     if kind == "delivery":
-        goods = ask("goods", _parse_goods, "express")
         suggested_vehicle = "cargo_bike" if goods == pb.GOODS_PARCEL else "bicycle"
-    else:
-        goods = pb.GOODS_UNSPECIFIED
-        suggested_vehicle = "car"
     vehicles = ask("vehicles", partial(_parse_vehicles, kind), suggested_vehicle)
 
     digits = get_currency_digits(currency)
@@ -277,23 +288,32 @@ def _ask_choices(interview: Interview, folder: Path) -> Choices:
     parse_positive_amount = partial(parse_amount, minimum=1)
     price = ask("price", parse_amount, SUGGESTED_PRICES.get(currency))
     price_per_km = ask("price_per_km", parse_amount, _suggest_amount(price * KM_SHARE, digits))
-    paid_in_car = kind == "rides" and ask("riders_pay", partial(_parse_choice, "car", "account"), "car") == "car"
+    paid_in_car = kind != "delivery" and ask("riders_pay", partial(_parse_choice, "car", "account"), "car") == "car"
 
     is_hourly = ask("paid_by", partial(_parse_choice, "job", "hour"), "job") == "hour"
     hourly_wage = ask("hourly_wage", parse_positive_amount) if is_hourly else 0
     dispatch = ask("dispatch", partial(_parse_choice, "assign", "propose"), "assign", prompt=is_hourly)
 
     # A market that pays by the hour still needs per-job rates, because a courier's profile can specify pay by the job.
-    tax_factor = 1 + tax_basis_points / 10_000
+    tax_factor = 1 + tax / MILLIONTHS
     share = PAY_SHARE / tax_factor
     is_free = not (price or price_per_km)
-    suggested_pay = None if is_free and not is_hourly else _suggest_amount(price * share, digits)
-    pay = ask("pay", parse_amount, suggested_pay, prompt=not is_hourly)
-    pay_per_km = ask("pay_per_km", parse_amount, _suggest_amount(price_per_km * share, digits), prompt=not is_hourly)
+    pay_share = 0
+    if ask("pay_as", partial(_parse_choice, "rate", "share"), "rate", prompt=not (is_hourly or is_free)) == "share":
+        if is_free:
+            fail("--pay-share: a free service has no fare to share, so set --pay instead", USAGE)
+        parse_share = partial(parse_decimal, digits=2, minimum=1, maximum=BASIS_POINTS)
+        pay_share = ask("pay_share", parse_share, f"{100 * PAY_SHARE:g}")
+        pay, pay_per_km = map(Share(pay_share, tax).of, (price, price_per_km))  # for the limits and late fees
+    else:
+        suggested_pay = None if is_free and not is_hourly else _suggest_amount(price * share, digits)
+        pay = ask("pay", parse_amount, suggested_pay, prompt=not is_hourly)
+        suggested_pay = _suggest_amount(price_per_km * share, digits)
+        pay_per_km = ask("pay_per_km", parse_amount, suggested_pay, prompt=not is_hourly)
 
     typical_pay = pay + TYPICAL_KM * pay_per_km
     typical_net_price = round((price + TYPICAL_KM * price_per_km) / tax_factor)
-    if typical_pay > typical_net_price and not is_free:
+    if typical_pay > typical_net_price and not (is_free or pay_share):
         warn(
             f"for a job of {TYPICAL_KM} km, a courier gets {format_decimal(typical_pay, digits)} {currency}, "
             f"but a client pays only {format_decimal(typical_net_price, digits)} before tax. "
@@ -301,7 +321,7 @@ def _ask_choices(interview: Interview, folder: Path) -> Choices:
         )
 
     firm = ask("firm", _parse_name, city)
-    office_phone = ask("office_phone", _parse_phone, "", prompt=kind == "rides")
+    office_phone = ask("office_phone", _parse_phone, "", prompt=kind != "delivery")
     backups = ask("backups", partial(_prepare_backups, folder), "")
     has_map = ask("extract", partial(_prepare_map, folder, vehicles), "")
     centre = "" if has_map else ask("centre", _parse_centre, zone_centre)
@@ -310,13 +330,14 @@ def _ask_choices(interview: Interview, folder: Path) -> Choices:
         city=city,
         time_zone=zone,
         currency=currency,
-        tax=tax_basis_points,
+        tax=tax,
         kind=kind,
         vehicles=vehicles,
         price=price,
         price_per_km=price_per_km,
         pay=pay,
         pay_per_km=pay_per_km,
+        pay_share=pay_share,
         has_map=has_map,
         centre=centre,
         goods=goods,
@@ -389,7 +410,9 @@ def _parse_kind(text: str) -> Kind:
         return "delivery"
     if text.lower() in ("ride", "rides"):
         return "rides"
-    raise ValueError("must be delivery or rides")
+    if text.lower() == "both":
+        return "both"
+    raise ValueError("must be delivery, rides or both")
 
 
 def _parse_choice(first: str, second: str, text: str) -> str:
@@ -412,7 +435,10 @@ def _parse_vehicles(kind: Kind, text: str) -> list[pb.VehicleType.ValueType]:
     names = dict.fromkeys(words)  # deduplicate, preserving order
     if not names or names.keys() - by_name:
         raise ValueError(f"must be one or more of {', '.join(by_name)}")
-    return [by_name[name] for name in names]
+    vehicles = [by_name[name] for name in names]
+    if kind == "both" and not market_folder.get_capacities("rides").keys() & set(vehicles):
+        raise ValueError("must include a vehicle with seats, such as car")
+    return vehicles
 
 
 def _parse_centre(text: str) -> str:

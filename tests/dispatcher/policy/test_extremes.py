@@ -82,7 +82,8 @@ def _is_ruled(path: FieldPath) -> bool:
     """Return whether the market reads a field as a number, a time or a choice."""
     # These say which jobs a tariff is for. Its kind would have no tariff left.
     selectors = ("fares.kind", "pays.kind", "fares.weekdays", "pays.weekdays")
-    return path.last.type != FieldDescriptor.TYPE_STRING and path.name not in ("version", *selectors)
+    selectors += tuple(f"{name}.{field}" for name in ("fares", "pays") for field in ("vehicle_types", "load_over"))
+    return path.last.type != FieldDescriptor.TYPE_STRING and not path.name.startswith(("version", *selectors))
 
 
 # A policy with "floor" is refused, whatever its values are.
@@ -332,6 +333,20 @@ def _repairs() -> list[tuple[FieldPath, Any]]:
         "surge.additive_minor_units": 1_000_000_000,
         "standing.declines_may_count": True,
         "privacy.expire_after": None,
+        # Each of these replaces other values.
+        "tax_millionths": 0,
+        **{
+            f"{name}.{field}": None
+            for name in ("fares", "pays")
+            for field in (
+                "fare_share_basis_points",
+                "extras.basis_points",
+                "extras.flat",
+                "extras.fee",
+                "extras.booked",
+                "extras.weekdays",
+            )
+        },
         "floors.counts": pb.COUNTED_WORK_TRIP,
         "floors.settled": pb.SETTLED_BY_JOB,
         "surge.emergency_caps.end_time": None,

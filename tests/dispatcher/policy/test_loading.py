@@ -71,7 +71,16 @@ def test_each_list_of_rows_has_a_key_or_allows_equal_rows() -> None:
         for depth, field in enumerate(path.fields[:-1])
         if field.is_repeated
     }
-    assert lists == {*policy.ROW_KEYS, "sources", "surge.emergency_caps", "floors", "floors.rates", "floor.per_job"}
+    converted = {"fares.zone_prices", "pays.zone_prices"}
+    assert lists == {
+        *policy.ROW_KEYS,
+        *converted,
+        "sources",
+        "surge.emergency_caps",
+        "floors",
+        "floors.rates",
+        "floor.per_job",
+    }
 
 
 @pytest.mark.parametrize("name", policy.ROW_KEYS)

@@ -94,8 +94,8 @@ def test_the_amounts_of_a_policy_are_exactly_its_int64_fields() -> None:
     for field in walk_fields(POLICY):
         if field.cpp_type in others or field.type == FieldDescriptor.TYPE_BOOL:
             continue
-        in_tariff = field.containing_type.name in ("Tariff", "JobFloor") and not re.search(
-            "basis_points|included_", field.name
+        in_tariff = field.containing_type.name in ("Tariff", "DistanceBand", "JobFloor") and not re.search(
+            "basis_points|included_|_metres", field.name
         )
         is_money = by_name.search(field.name) or "minor unit" in load_comments().get(field.full_name, "") or in_tariff
         assert is_amount(field) == bool(is_money), field.full_name

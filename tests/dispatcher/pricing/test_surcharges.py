@@ -16,6 +16,7 @@ from dispatcher.explain.notice import build_short_notice
 from dispatcher.languages.reasons import format_record_reason
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market
+from dispatcher.policy.defaults import with_defaults
 from dispatcher.pricing.tariffs import fill_price, to_rates
 from gig.v1 import pb
 from tests.support.kit import HERE, START, MarketHarness, north, spec
@@ -138,7 +139,7 @@ def test_a_clients_tariff_cannot_give_two_prices_for_one_distance() -> None:
 
 def test_a_tariff_names_only_zones_that_exist_and_they_stay() -> None:
     own = Command(pb.SetClientTariffRequest(operator_id="olu", reason="agreed", client_id="ann", fares=[FARE]))
-    unknown = r"fares\[\d\].zone_prices\[0\].to_zone.*hills"
+    unknown = r"fares\[\d\].extras\[0\].to_zone.*hills"
     with pytest.raises(InvalidField, match=unknown):
         MarketHarness(priced_policy(), collection(CITY))
     for command in own, Command(pb.SetPolicyRequest(operator_id="olu", policy=priced_policy())):
@@ -154,7 +155,7 @@ def test_the_notice_names_the_surcharges_in_pay_and_no_surge_where_there_is_none
     chosen = priced_policy()
     chosen.pays[1].CopyFrom(FARE)
     chosen.ClearField("surge")
-    notice = " ".join(build_short_notice(chosen))
+    notice = " ".join(build_short_notice(with_defaults(chosen)))
     assert "surge" not in notice
     for text in ("$3.00 (from city to hills)", "$0.50 (per parcel above 2)", "$4.00 (urgent: due within 1 h)"):
         assert text in notice

@@ -20,7 +20,8 @@ from dispatcher.languages.reasons import format_record_reason
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market, queries
 from dispatcher.pricing.prices import Surge, price_job
-from dispatcher.pricing.tariffs import Shipment, build_surcharge_lines, to_rates
+from dispatcher.pricing.surcharges import Shipment, build_surcharge_lines
+from dispatcher.pricing.tariffs import to_rates
 from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, north, spec
 from tests.support.zones import collection, square
@@ -187,8 +188,8 @@ def test_a_flat_fare_is_one_line_in_its_direction_and_the_courier_is_paid_as_usu
 
 
 def test_a_flat_fare_has_no_surge() -> None:
-    tariff = pb.Tariff(base=300, zone_prices=[{"amount": 1500, "flat": True}])
-    lines = build_surcharge_lines(tariff, "USD", Shipment((), (), 0, 0), urgent=False)
+    tariff = pb.Tariff(base=300, extras=[{"amount": 1500, "flat": True}])
+    lines = build_surcharge_lines(tariff, "USD", Shipment((), (), ()))
     job = pb.Job()
     price_job(
         job, to_rates(tariff, "USD"), to_rates(pb.Tariff(base=400), "USD"), pb.Policy(), Surge(percent=200), (lines, ())

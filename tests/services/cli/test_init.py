@@ -72,12 +72,12 @@ def test_the_files_are_valid_for_any_city_currency_and_prices(
 
 @pytest.mark.usefixtures("terminal")
 def test_it_suggests_what_suits_the_city_and_asks_again_after_a_bad_reply(tmp_path: Path) -> None:
-    replies = ["Tokyo", "", "", "ten", "10", "rides", "bicycle", "", "5.50", "500", *[""] * 5]
+    replies = ["Tokyo", "", "", "ten", "10", "rides", "bicycle", "", "5.50", "500", *[""] * 6]
     replies += ["Sakura Cabs", "+81 3 1234", "", "/no/map.osm", "", ""]
     done = gig("init", tmp_path, replies="\n".join(replies) + "\n")
     assert done.exit_code == 0, done.output
     for reason in (
-        "from 0.00 to 100.00",
+        "from 0.000 to 100.000",
         "one or more of car, van, motorcycle\n",
         "from 0 to",
         "/no/map.osm does not exist",
@@ -104,6 +104,15 @@ def test_the_policy_names_the_goods_and_can_estimate_meals(
     assert (jobs.goods, jobs.estimates.HasField("preparation")) == (goods, True)
 
 
+def test_a_market_can_have_rides_and_deliveries_and_pay_a_share(tmp_path: Path) -> None:
+    options = [*OPTIONS[:6], "--tax", "8.875", "--kind", "both", "--vehicles", "bicycle, car", "--price", "6"]
+    assert gig("init", tmp_path, *options, "--pay-share", "82.5").exit_code == 0
+    written = policy.load(str(tmp_path / "policy.toml"))
+    assert (written.tax_millionths, written.tax_basis_points) == (88_750, 0)
+    shares = {tariff.kind: tariff.fare_share_basis_points for tariff in written.pays}
+    assert shares == {pb.JOB_KIND_RIDE: 8250, pb.JOB_KIND_DELIVERY: 8250}
+
+
 def test_the_policy_has_the_office_s_phone_number_if_it_is_one(tmp_path: Path) -> None:
     assert "must be a phone number" in gig("init", tmp_path, *OPTIONS, "--office-phone", 'call "us"').output
     assert gig("init", tmp_path, *OPTIONS, "--office-phone", "+376 800 000").exit_code == 0
@@ -112,7 +121,7 @@ def test_the_policy_has_the_office_s_phone_number_if_it_is_one(tmp_path: Path) -
 
 @pytest.mark.usefixtures("terminal")
 def test_it_asks_for_the_goods_and_suggests_cargo_bikes_for_parcels(tmp_path: Path) -> None:
-    assert gig("init", tmp_path, *OPTIONS[:10], replies="parcels" + "\n" * 11).exit_code == 0
+    assert gig("init", tmp_path, *OPTIONS[:10], replies="parcels" + "\n" * 12).exit_code == 0
     written = policy.load(str(tmp_path / "policy.toml"))
     assert written.jobs.goods == pb.GOODS_PARCEL
     assert [row.vehicle_type for row in written.capacities] == [pb.VEHICLE_TYPE_CARGO_BIKE]

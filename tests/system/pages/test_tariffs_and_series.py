@@ -58,13 +58,17 @@ async def test_the_desk_edits_fares_with_examples_and_offers_no_surge(window: Pa
     await expect(window.locator("option:enabled", has_text="surge")).to_have_count(0)
     await press(window, "Edit fares")
     editor = window.get_by_role("group", name="Deliveries")
-    await editor.get_by_label("Per extra parcel").fill("0,50")
+    await press(window, "Add an extra")
+    await editor.get_by_label("Amount").fill("0,50")
+    await editor.get_by_text("Conditions").click()
+    await editor.get_by_label("For each").select_option("parcel")
     await press(window, "Add a distance band")
     await editor.get_by_label("From km").fill("1.5")
     await editor.get_by_label("Adds").fill("2")
-    await press(window, "Add a price by zone")
-    await editor.get_by_label("To zone").select_option("hills")
-    await editor.get_by_label("Amount").fill("3")
+    await press(window, "Add an extra")
+    await editor.get_by_text("Conditions").last.click()
+    await editor.get_by_label("To zone").last.select_option("hills")
+    await editor.get_by_label("Amount").last.fill("3")
     await expect(editor.get_by_role("row", name="12 × $0.50")).to_contain_text("$6.00")
     await expect(editor.get_by_role("row", name="from anywhere to hills")).to_contain_text("$3.00")
     await check_accessible(window)
@@ -73,6 +77,47 @@ async def test_the_desk_edits_fares_with_examples_and_offers_no_surge(window: Pa
     async with AsyncRiderClient(calm.target, "ann", calm.wallet.token("client", "ann")) as shop:
         lines = {line.rule: line.minor_units for line in (await shop.place(ORDER)).fare.lines}
     assert (lines["from anywhere to hills"], lines["trip of 1.5 km or more"]) == (300, 200)
+
+
+async def test_the_desk_adds_a_class_and_a_share_that_orders_then_use(window: Page, calm: ServerProcess) -> None:
+    await sign_in(window, calm, "operator", "dora")
+    await window.get_by_role("link", name="Policy").click()
+    await press(window, "Edit fares")
+    rides = window.locator("section", has=window.get_by_role("group", name="Rides", exact=True)).last
+    await rides.get_by_role("button", name="Add a class or time of day").click()
+    editor = window.get_by_role("group", name="New tariff")
+    await editor.get_by_label("Name", exact=True).fill("premium van")
+    await editor.get_by_label("Needs the skill").fill("premium")
+    await editor.get_by_label("van", exact=True).check()
+    await editor.get_by_label("Per job").fill("100")
+    await check_accessible(window)
+    await window.screenshot(path="/tmp/h/editor.png")
+    await press(window, "Save")
+    await expect(window.locator("#policy-rules")).to_contain_text("The “premium van” tariff applies")
+
+    await press(window, "Edit pay")
+    await window.get_by_role("group", name="Rides").get_by_label("Share of the fare").fill("80")
+    await press(window, "Save")
+    await expect(window.locator("#policy-rules")).to_contain_text("pays 80 % of the list fare")
+
+    await window.evaluate("import('/assets/desk/people.js').then((page) => page.openInvitation())")
+    await window.get_by_role("dialog").get_by_label("Name").fill("Vic")
+    await window.get_by_label("premium").check()
+    await press(window, "Create the link")
+    await window.get_by_alt_text("QR code").wait_for()
+    async with AsyncOperatorClient(calm.target, "olu", calm.wallet.token("operator", "olu")) as operator:
+        profiles = (await operator.call(pb.ListProfilesRequest())).profiles
+    assert [profile.skills for profile in profiles if profile.display_name == "Vic"] == [["premium"]]
+
+    async with AsyncRiderClient(calm.target, "cy", calm.wallet.token("client", "cy")) as rider:
+        ride = pb.JobSpec(kind=pb.JOB_KIND_RIDE, pickup=ORDER.pickup, dropoff=ORDER.dropoff)
+        await rider.cancel(await rider.place(ride))
+    await window.context.clear_cookies()
+    await sign_in(window, calm, "client", "cy")
+    await window.locator("#ended button").click()
+    await press(window, "Order again")
+    await window.get_by_label("Class").select_option(label="premium van")
+    await expect(window.locator(".price-lines")).to_contain_text("$100.00 (base, tariff “premium van”)")
 
 
 async def test_the_desk_edits_the_wage_and_does_not_undo_another_desk(window: Page, calm: ServerProcess) -> None:
@@ -100,7 +145,7 @@ async def test_the_desk_keeps_each_tariff_of_a_kind_with_its_hours_and_flat_pric
     window: Page, calm: ServerProcess
 ) -> None:
     night = pb.Tariff(kind="JOB_KIND_RIDE", name="night", from_hour="22:00", until_hour="06:00", base=900)
-    day = pb.Tariff(kind="JOB_KIND_RIDE", base=500, zone_prices=[{"to_zone": "hills", "amount": 2000, "flat": True}])
+    day = pb.Tariff(kind="JOB_KIND_RIDE", base=500, extras=[{"to_zone": "hills", "amount": 2000, "flat": True}])
     async with AsyncOperatorClient(calm.target, "olu", calm.wallet.token("operator", "olu")) as operator:
         await operator.call(pb.SetProfileRequest(person_id="hotel"))
         request = pb.SetClientTariffRequest(operator_id="olu", reason="contract", client_id="hotel", fares=[night, day])
