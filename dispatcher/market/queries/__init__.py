@@ -13,6 +13,7 @@ from dispatcher.market.queries.fleet import (
     arrival_after_pickup,
     bookings_without_vehicle,
     first_pickup_us,
+    has_capable_courier,
     suitable_couriers,
 )
 from dispatcher.market.queries.jobs import (
@@ -195,6 +196,7 @@ __all__ = [
     "former_names",
     "free_couriers",
     "free_since_us",
+    "has_capable_courier",
     "has_invited_device",
     "has_late_report",
     "has_surge",

@@ -33,6 +33,11 @@ def suitable_couriers(market: Market, job_id: str, now_us: int) -> Ints:
     return next(suitability.find_suitable(market.state, [job_id], couriers_in_shift(market), now_us))
 
 
+def has_capable_courier(market: Market, job_id: str, now_us: int) -> bool:
+    """Return whether anyone on shift has the vehicle, capacity and skills for an open job. Clients may see this."""
+    return suitability.is_anyone_capable(market.state, job_id, couriers_in_shift(market), now_us)
+
+
 def bookings_without_vehicle(market: Market, now_us: int) -> list[pb.Job]:
     """Return the unreserved bookings for which no suitable courier is online.
 

@@ -1,7 +1,7 @@
 """Find the couriers who are suitable for a job, and when the first of them can reach its pickup.
 
-The results depend on exact positions and plans, so only operators may see them. Clients get the coarse estimate from
-``availability``.
+The results depend on exact positions, plans and blocks, so only operators may see them. Clients get only
+``is_anyone_capable`` and the coarse estimate from ``availability``.
 """
 
 from __future__ import annotations
@@ -35,6 +35,15 @@ def find_suitable(state: MarketState, job_ids: Iterable[str], numbers: Ints, now
     """
     problem = _build_problem(state, job_ids, numbers, PositionDelta.none(), now_us)
     return (numbers[is_suitable] for is_suitable in _iter_suitable(problem))
+
+
+def is_anyone_capable(state: MarketState, job_id: str, numbers: Ints, now_us: int) -> bool:
+    """Return whether any of these couriers has the vehicle, capacity and skills for a job.
+
+    A client can probe this with quotes, so it must not depend on positions, blocks or when a shift ends.
+    """
+    problem = _build_problem(state, [job_id], numbers, PositionDelta.none(), now_us)
+    return bool(next(_iter_capable(problem)).any())
 
 
 def estimate_pickup_us(
@@ -78,14 +87,21 @@ def _build_problem(
     return build_problem(state, numbers, np.zeros(numbers.size, bool), positions, now_us, rows)
 
 
+def _iter_capable(problem: Problem) -> Iterator[Bools]:
+    """Yield a mask of the couriers with the vehicle, capacity and skills for each job, shape (couriers,)."""
+    filters = build_capability_filters(problem)
+    for job in range(len(problem.jobs)):
+        is_capable = np.ones(len(problem.couriers), bool)
+        for filter_ in filters:
+            is_capable &= filter_.passes(job)
+        yield is_capable
+
+
 def _iter_suitable(problem: Problem) -> Iterator[Bools]:
     """Yield a mask of the suitable couriers for each job, shape (couriers,)."""
-    filters = build_capability_filters(problem)
     blocked = Blocked(problem)
-    for job in range(len(problem.jobs)):
-        is_suitable = problem.couriers.shift_left_s >= problem.jobs.ready_in_s[job]
-        for filter_ in filters:
-            is_suitable &= filter_.passes(job)
+    for job, is_capable in enumerate(_iter_capable(problem)):
+        is_suitable = is_capable & (problem.couriers.shift_left_s >= problem.jobs.ready_in_s[job])
         is_suitable[blocked.courier[blocked.job == job]] = False
         yield is_suitable
 

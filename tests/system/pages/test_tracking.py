@@ -55,7 +55,7 @@ async def test_a_recipient_follows_a_delivery_gives_the_code_and_rates_it(browse
         await expect(page.get_by_role("heading", level=1)).to_have_text("Your order #1")
         await expect(page.locator("#facts")).to_contain_text("The Bakery")
         await expect(page.locator("#headline")).to_have_text("Finding a courier")
-        await expect(page.locator("#range")).to_have_text("No couriers are online")
+        await expect(page.locator("#range")).to_have_text("No suitable courier is online")
         await operator.call(
             pb.ReportReadyRequest(job_id=job.job_id, ready_time={"seconds": job.place_time.seconds + 1800})
         )
