@@ -24,6 +24,7 @@ from dispatcher.policy.defaults import fill_in, get_policy_time_zone
 from dispatcher.policy.overrides import Tables, apply_overrides
 from dispatcher.policy.statutes import statutes
 from dispatcher.policy.tariff_rules import find_tariff_violations, is_day
+from dispatcher.policy.travel_model import inherit_travel_model
 from gig.v1 import pb
 
 DEFAULT = "plain"
@@ -69,23 +70,23 @@ def operator_presets() -> list[str]:
     return [name for name in preset_names() if not name.startswith(BENCHMARKS)]
 
 
-def preset(name: str) -> pb.Policy:
-    """Return a copy of a built-in preset. Raise PolicyError if the name is unknown."""
+def preset(name: str, running: pb.Policy | None = None) -> pb.Policy:
+    """Return a copy of a built-in preset. Raise PolicyError if the name is unknown. See ``parse`` for ``running``."""
     if name not in preset_names():
         raise PolicyError(
             f"there is no preset {shorten_for_error(name)!r}. The presets are {', '.join(operator_presets())}"
         )
-    return copy_message(_load_preset(name))
+    return copy_message(_load_preset(name)) if running is None else apply_changes(running, {"extends": name}, name)
 
 
-def load(name_or_path: str) -> pb.Policy:
-    """Load a policy from a preset name or the path to a TOML file.
+def load(name_or_path: str, running: pb.Policy | None = None) -> pb.Policy:
+    """Load a policy from a preset name or the path to a TOML file. See ``parse`` for ``running``.
 
     Raises:
         PolicyError: The file is unreadable or invalid. The error lists every invalid field.
     """
     if name_or_path in preset_names():
-        return copy_message(_load_preset(name_or_path))
+        return preset(name_or_path, running)
 
     if "+pay=" in name_or_path:
         raise PolicyError(f"policy {name_or_path!r}: pay plugins are for simulation only, as in `gig replay`")
@@ -96,7 +97,7 @@ def load(name_or_path: str) -> pb.Policy:
         raise PolicyError(
             f"cannot read policy {name_or_path!r} ({error}). The presets are {', '.join(operator_presets())}"
         ) from error
-    return parse(text, name_or_path)
+    return parse(text, name_or_path, running)
 
 
 @cache
@@ -104,7 +105,7 @@ def _load_preset(name: str) -> pb.Policy:
     return parse(_read_preset(name), name)
 
 
-def parse(text: str, origin: str) -> pb.Policy:
+def parse(text: str, origin: str, running: pb.Policy | None = None) -> pb.Policy:
     """Parse a policy from TOML. Keys are the protobuf field names, and durations are strings such as "2s".
 
     Args:
@@ -112,18 +113,22 @@ def parse(text: str, origin: str) -> pb.Policy:
             parameters (see the ``overrides`` module). ``statute = "prop22"`` or ``"prop22/Oakland"`` imports a law's
             pay floors, and ``new_rates = [{floor = 0, ...}]`` appends rates to a floor.
         origin: The file or preset name to use in error messages.
+        running: The policy of the market that this one is for. Its travel model replaces the preset's.
 
     Raises:
         PolicyError: The policy is invalid. The error lists every invalid field.
     """
-    return _build_policy({}, _parse_toml(text, origin), origin)
+    tables = _parse_toml(text, origin)
+    if running is not None and "extends" in tables:
+        return apply_changes(running, tables, origin)
+    return _build_policy({}, tables, origin)
 
 
 def apply_changes(policy: pb.Policy, changes: str | Tables, origin: str = "changes") -> pb.Policy:
     """Return a copy of a policy with the given changes applied.
 
     Args:
-        policy: The policy to start from. It is ignored if the changes use ``extends`` to start from a preset.
+        policy: The policy to start from. If the changes use ``extends``, only its travel model is kept.
         changes: TOML source or parsed tables, containing only the parameters to change.
         origin: The file or preset name to use in error messages.
 
@@ -215,6 +220,7 @@ def _resolve_tables(current_tables: Tables, changes: Tables, origin: str) -> Tab
     inherited = current_tables
     if base:
         inherited = _resolve_tables({}, _parse_toml(_read_preset(base), base), base)
+        inherited = inherit_travel_model(inherited, current_tables, changes)
     if "statute" not in changes:
         return apply_overrides(inherited, changes, origin)
 

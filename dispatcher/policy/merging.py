@@ -173,6 +173,8 @@ def _write_table(table: Any, old: Tables, new: Tables) -> list[str]:
         elif isinstance(value, dict) and name in old:
             table.setdefault(name, {})
             removed_paths += [f"{name}.{path}" for path in _write_table(table[name], old[name], value)]
+            if name == "straight_line":  # a table with its own speeds inherits nothing, so write all of it
+                _write_table(table[name], {}, value)
         elif isinstance(value, list) and isinstance(value[0], dict) and len(table.get(name, ())) == len(value):
             for row, old_row, new_row in zip(table[name], old[name], value, strict=False):
                 _write_table(row, old_row, new_row)  # rows do not inherit, so removed paths can be ignored

@@ -345,7 +345,7 @@ def _with_matcher(rules: Rules, allowed: Sequence[str]) -> Rules:
 def _build_changed_policy(policy: pb.Policy, change: list[str] | None, other: str | None) -> pb.Policy:
     """Load the policy ``other`` if given, otherwise apply the ``--set`` overrides to ``policy``."""
     if other is not None:
-        return policies.load(other)
+        return policies.load(other, policy)
 
     values = {}
     for text in change or []:

@@ -13,6 +13,7 @@ from gig.v1 import pb
 from services.cli.output import print_table
 
 COURIER_COLUMNS = ("courier", "pay before", "pay after", "change", "per hour before", "per hour after")
+SAMPLE_COLUMNS = ("trip", "fare before", "fare after", "change", "pay before", "pay after", "change")
 ASSUMPTION = (
     "These are short-run effects, because everyone works exactly as before. "
     "They may not last once couriers and clients respond to the new prices."
@@ -74,6 +75,9 @@ def print_preview(
     if summary := summarise_preview(preview, zone):
         print_table(Table(Column(no_wrap=True), Column(), show_header=False, box=None), summary)
 
+    if preview.sample_trips:
+        _print_sample_trips(preview)
+
     rows = list(zip(preview.couriers, list_courier_rows(preview), strict=True))
     losses = [row for courier, row in rows if courier.pay.after < courier.pay.before]
     gains = [row for courier, row in rows if courier.pay.after > courier.pay.before]
@@ -82,6 +86,20 @@ def print_preview(
         amounts = (Column(name, justify="right") for name in COURIER_COLUMNS[1:])
         caption = how_to_get_all if len(shown) < len(rows) else None
         print_table(Table(COURIER_COLUMNS[0], *amounts, title="Largest changes in pay", caption=caption), named)
+
+
+def _print_sample_trips(preview: pb.PolicyPreview) -> None:
+    rows = [
+        (
+            f"{format_choice(pb.JobKind, trip.kind)}, {trip.distance_metres / 1000:g} km",
+            *_format_amount(trip.fare, preview.currency_code),
+            *_format_amount(trip.pay, preview.currency_code),
+        )
+        for trip in preview.sample_trips
+    ]
+    amounts = (Column(name, justify="right") for name in SAMPLE_COLUMNS[1:])
+    caption = "Straight-line distances, priced without a map, surge or surcharges."
+    print_table(Table(SAMPLE_COLUMNS[0], *amounts, title="The travel model changes", caption=caption), rows)
 
 
 def _format_amount(amount: pb.RepricedAmount, currency: str) -> tuple[str, str, str]:

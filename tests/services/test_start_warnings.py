@@ -12,6 +12,7 @@ from services.runtime.settings import resolve
 from services.server import find_ignored_settings
 from services.worker.market_host import MarketConfig
 from tests.support.kit import MarketHarness
+from tests.support.policies import steady_policy
 
 ZONES = '{"type": "FeatureCollection", "features": []}'
 
@@ -58,3 +59,8 @@ def test_an_ignored_time_zone_is_reported() -> None:
         warnings(MarketHarness(chosen), MarketConfig(market_id="test", policy=policy.load("plain")), policy="plain")
         == []
     )
+
+
+def test_a_market_that_keeps_its_travel_model_needs_no_warning() -> None:
+    opening = MarketConfig(market_id="test", policy=policy.load("plain"))
+    assert warnings(MarketHarness(steady_policy()), opening, policy="plain") == []

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Any
 
-from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, NotInMemory
@@ -20,6 +19,7 @@ from dispatcher.market.job_model.stops import get_route
 from geo.travel.roads.model import Roads
 from gig.v1 import pb
 from matching.solve.round import solve
+from tests.support.policies import steady_policy
 
 START = 1_700_000_000 * SECOND
 SECRET = bytes(range(SECRET_BYTES))
@@ -99,7 +99,7 @@ class MarketHarness:
         self.log: list[pb.Event] = []
         self.now = START
         self._positions = SimulatedPositions(lambda: self.market)
-        self.take(self.market.decide_opening("test", chosen or policy.load("plain"), self.now, zones, secret=SECRET))
+        self.take(self.market.decide_opening("test", chosen or steady_policy(), self.now, zones, secret=SECRET))
 
     @classmethod
     def after(cls, log: list[pb.Event]) -> MarketHarness:

@@ -40,9 +40,9 @@ def get_road_profile(state: MarketState, courier_id: str) -> Profile:
 
 
 def get_road_profiles(state: MarketState, numbers: Ints) -> Ints:
-    """Return the routing profiles for these courier numbers, shape (n,). All are CAR if the model has no roads."""
+    """Return the routing profiles for these courier numbers, shape (n,). All are CAR if they share one model."""
     courier_profiles = np.zeros(numbers.size, np.int64)
-    if state.vehicles.on_roads:
+    if state.vehicles.models:
         for vehicle, profile in PROFILES.items():
             courier_profiles[state.columns.vehicle[numbers] == vehicle_mask([vehicle])] = profile
     return courier_profiles
@@ -50,7 +50,7 @@ def get_road_profiles(state: MarketState, numbers: Ints) -> Ints:
 
 def get_travel_model(state: MarketState, courier_id: str) -> TravelTime:
     """Return the travel model for a courier's vehicle. Its times must be multiplied by the courier's pace."""
-    models = state.vehicles.on_roads
+    models = state.vehicles.models
     return models[get_road_profile(state, courier_id)] if models else state.travel
 
 

@@ -64,6 +64,26 @@ function describeWork({ couriers, fares, margin, repricedJobs = 0, completedJobs
   ].filter(Boolean);
 }
 
+/** @param {api.SampleTrip[]} trips */
+function describeSampleTrips(trips) {
+  const caption = gettext("The travel model changes fares and pay");
+  const heads = [gettext("current fare"), gettext("new fare"), gettext("current pay"), gettext("new pay")];
+  const rows = trips.map(({ kind, distanceMetres, fare = {}, pay = {} }) => [
+    kind === "JOB_KIND_RIDE"
+      ? gettext("{distance} km ride", { distance: distanceMetres / 1000 })
+      : gettext("{distance} km delivery", { distance: distanceMetres / 1000 }),
+    ...[fare.before, fare.after, pay.before, pay.after].map((amount) => [money(amount, market.currency), "number"]),
+  ]);
+  return [
+    el(
+      "div",
+      { class: "scrolls", tabindex: 0, role: "region", "aria-label": caption },
+      table(caption, [gettext("trip"), ...heads.map((head) => [head, "number"])], rows),
+    ),
+    note(gettext("Straight-line distances, priced without a map, surge or surcharges.")),
+  ];
+}
+
 /** Create a preview, which stays empty until you call ``show``. */
 export function policyPreview() {
   const element = el("div", { class: "policy-preview", "aria-live": "polite" });
@@ -90,8 +110,9 @@ export function policyPreview() {
       element.replaceChildren(...(preview.couriers ? describeWork(preview) : []));
       if (preview.endTime && !preview.couriers) element.append(note(gettext("There are no recent jobs to reprice.")));
       if (parameters) element.append(note(gettext("Not included in the preview: {parameters}.", { parameters })));
+      if (preview.sampleTrips) element.prepend(...describeSampleTrips(preview.sampleTrips));
       element.prepend(...(preview.warnings ?? []).map((text) => el("p", { class: "error" }, text)));
-      return Boolean(preview.couriers || preview.warnings);
+      return Boolean(preview.couriers || preview.warnings || preview.sampleTrips);
     } catch (problem) {
       const text = gettext("The preview failed, but you can still publish. {error}", { error: problem.message });
       if (!signal.aborted) element.replaceChildren(el("p", { class: "error" }, text));

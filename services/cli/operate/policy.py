@@ -104,6 +104,8 @@ def diff(
     """List the parameters that differ between two policies. The exit code is 0 even if there are differences."""
     old = _load_policy(before, server)
     new = _load_policy(after, server)
+    if after is None:
+        old = policies.load(before, new)  # as it would be published
     _show_difference(old, new, as_json)
 
 
@@ -129,17 +131,18 @@ def publish(
 
     The policy takes effect after the current policy's notice period or after --notice days, whichever is longer, or
     immediately if there is no notice period. Emergency surge caps do not require notice. If the policy does not specify
-    a time zone, the market keeps its current one.
+    a time zone or a travel model, the market keeps its current one.
 
     A file is rejected if it would undo a change made at the dispatch desk, through the API or from another file. Use
     --update to merge those changes. If both sides changed the same parameter, nothing is published.
     """
-    new = policies.load(name)
+    policies.load(name)  # report an invalid file even if the server is unreachable
     file_id = "" if name in policies.preset_names() else _compute_file_id(Path(name))
     with server.client(changes=True) as client:
         published = client.policy()
         old = published.policy
         latest = published.announced.policy if published.HasField("announced") else old
+        new = policies.load(name, latest)
         new.time_zone = time_zone or new.time_zone or latest.time_zone or old.time_zone
         policies.validate_policy(new, name)
 
@@ -155,7 +158,7 @@ def publish(
                 _show_rows(f"{name} is missing changes that were made elsewhere:", rows)
                 if not update:
                     _confirm_update(name, can_ask=not (dry_run or as_json))
-                new = _update_file(name, new, merged, dry_run=dry_run)
+                new = _update_file(name, new, merged, latest, dry_run=dry_run)
 
         if dry_run and as_json:
             _show_difference(old, new, as_json=True)
@@ -245,12 +248,12 @@ def _confirm_update(name: str, *, can_ask: bool) -> None:
         fail(text, FAILED)
 
 
-def _update_file(name: str, old: pb.Policy, new: pb.Policy, *, dry_run: bool) -> pb.Policy:
+def _update_file(name: str, old: pb.Policy, new: pb.Policy, running: pb.Policy, *, dry_run: bool) -> pb.Policy:
     """Apply the changes between ``old`` and ``new`` to a policy file and return ``new``. Exit if that fails."""
     text = write_changes(Path(name).read_text("utf-8-sig"), old, new)
     written = pb.Policy()
     with suppress(PolicyError):
-        written = policies.parse(text, name)
+        written = policies.parse(text, name, running)
 
     written.time_zone = new.time_zone
     if written != new:  # for example, pay floors can come from a statute instead of the file

@@ -29,10 +29,11 @@ APP = "https://app.example.com"
 
 def patient_policy() -> str:
     """Return the plain policy with long times to answer, short waits before the next offer, and no limits for silence
-    or old positions."""
+    or old positions. It travels as STEADY_TRAVEL does."""
     text = resources.files("dispatcher.policy").joinpath("presets", "plain.toml").read_text("utf-8")
     for before, after in (
         ('time_to_answer = "20s"', 'time_to_answer = "150s"'),
+        ("circuity = 1.35\ndistance_exponent = 0.6", "circuity = 1.2"),
         ('reoffer_after = "300s"', 'reoffer_after = "30s"'),
         ('silence_limit = "300s"', 'silence_limit = "86400s"'),
     ):

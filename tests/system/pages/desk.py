@@ -19,6 +19,7 @@ from gig.v1 import pb
 from load_tests.load_generator.processes.server import UNLIMITED, ServerProcess, make_data_directory
 from services.local.ports import free_port
 from tests.support.browser import check_accessible
+from tests.support.policies import STEADY_TRAVEL
 from tests.support.stream import CourierClient, place_request
 from tests.support.times import AT_START
 
@@ -101,7 +102,7 @@ async def running_desk(*flags: str, policy: str = POLICY) -> AsyncIterator[Desk]
     """Start a server without couriers and jobs. ``flags``: more settings."""
     folder = make_data_directory()
     port = free_port()
-    (folder / "desk.toml").write_text(policy, "utf-8")
+    (folder / "desk.toml").write_text(STEADY_TRAVEL + policy, "utf-8")
     (folder / "zones.geojson").write_text(ZONES, "utf-8")
 
     process = ServerProcess(

@@ -27,6 +27,7 @@ from load_tests.load_generator.people.clock import MarketClock
 from load_tests.load_generator.processes.server import UNLIMITED, ServerProcess, make_data_directory
 from services.local.ports import free_port
 from tests.support.browser import check_accessible
+from tests.support.policies import STEADY_TRAVEL
 from tests.support.times import AT_START, START
 from tests.system.pages.phone import Phone, phone_with
 
@@ -85,7 +86,7 @@ LATITUDES = itertools.count(10)
 @pytest.fixture(scope="module")
 async def phones_server() -> AsyncIterator[ServerProcess]:
     folder = make_data_directory()
-    (folder / "policy.toml").write_text(POLICY, "utf-8")
+    (folder / "policy.toml").write_text(STEADY_TRAVEL + POLICY, "utf-8")
     flags = ("--policy", str(folder / "policy.toml"), "--http-address", f"127.0.0.1:{free_port()}")
     process = ServerProcess(*UNLIMITED, AT_START, *flags, data_dir=folder, output=folder / "server.log")
     await process.start()

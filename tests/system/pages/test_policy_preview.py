@@ -37,6 +37,11 @@ async def test_a_pay_cut_is_previewed_at_the_desk_and_shown_to_the_courier(brows
             "Not included in the preview: matching.weights.job_age"
         )
 
+        await page.get_by_label("Changes (TOML)").fill("travel.straight_line.circuity = 1.5")
+        await press(page, "Compare")
+        await expect(page.get_by_role("row", name="15 km ride")).to_contain_text("$15.00$15.00$10.00$10.00")
+        await check_accessible(page)
+
         await press(page, "Edit pay")
         dialog = page.get_by_role("dialog")
         await dialog.get_by_label("Per job").fill("9")

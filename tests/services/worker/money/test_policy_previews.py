@@ -14,6 +14,8 @@ from dispatcher.policy import apply_changes
 from gig.v1 import pb
 from services.worker.methods import policy_previews
 from tests.support.hand_market import HandMarket, hand_market
+from tests.support.kit import MarketHarness, north
+from tests.support.policies import steady_policy
 from tests.support.previews import flat_policy, store_rides
 from tests.support.signing import caller
 from tests.support.zones import collection, square
@@ -62,6 +64,24 @@ async def test_a_preview_reprices_the_work_and_logs_nothing_but_the_access(marke
     *unchanged, last = await market.log()
     assert unchanged == log
     assert (last.data_accessed.reader_id, last.data_accessed.method) == ("olu", "OversightService/PreviewPolicy")
+
+
+async def test_a_preset_keeps_the_travel_model_and_a_change_shows_sample_prices(pool, postgres, tmp_path) -> None:
+    async with hand_market(pool, postgres, tmp_path, steady_policy()) as market:
+        request = pb.ComparePolicyRequest(preset="plain")
+        kept = await market.oversight.ComparePolicy(request)
+        request.changes = "[travel.straight_line]\ncircuity = 1.35\ndistance_exponent = 0.6"
+        changed = (await market.oversight.ComparePolicy(request)).policy
+        assert not kept.differences
+        assert not (await preview(market, kept.policy)).sample_trips
+        result = await preview(market, changed)
+
+    assert [trip.distance_metres for trip in result.sample_trips] == [1000, 5000, 15_000] * 2
+    for trip in result.sample_trips:
+        for chosen, side in (steady_policy(), "before"), (changed, "after"):
+            job = MarketHarness(chosen).place(kind=trip.kind, dropoff=north(trip.distance_metres))
+            shown = getattr(trip.fare, side), getattr(trip.pay, side)
+            assert shown == (job.fare.total.minor_units, job.pay.total.minor_units)
 
 
 async def test_a_preview_covers_the_last_30_days_wherever_the_snapshot_is(market) -> None:

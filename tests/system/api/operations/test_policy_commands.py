@@ -16,6 +16,7 @@ from gig.client import AsyncOperatorClient, Server
 from gig.v1 import pb
 from load_tests.load_generator.processes.server import ServerProcess
 from services.cli.main import app
+from tests.support.policies import STEADY_TRAVEL
 from tests.support.previews import FLAT, store_rides
 from tests.support.times import START
 from tests.system.in_process import serving
@@ -114,6 +115,24 @@ async def test_a_pay_cut_is_previewed_and_needs_confirmation_at_a_terminal(pool,
     for text in ("2 of 2 (100 %)", "$30.00 before, $27.00 after (-$3.00)", "-$2.00", "short-run"):
         assert text in declined.stdout
     assert json.loads(as_json.stdout)["preview"]["couriers"][0]["pay"] == {"before": "2000", "after": "1800"}
+
+
+async def test_a_market_keeps_its_travel_model_until_a_file_states_another(postgres, tmp_path) -> None:
+    file = tmp_path / "policy.toml"
+    file.write_text(f'extends = "plain"\n{STEADY_TRAVEL}', "utf-8")
+    async with serving(postgres, policy=str(file)) as server:
+        file.write_text('extends = "plain"\ntravel.min_slow_legs = 4\n', "utf-8")
+        for name in str(file), "rides":
+            kept = await run("publish", name, "--operator", "olu", *at(server))
+            assert (kept.exit_code, "travel model changes" in kept.stdout) == (0, False)
+        line = json.loads((await run("show", *at(server), "--json")).stdout)["travel"]["straight_line"]
+        assert line == {"circuity": 1.2, "speeds_mps": [5.5]}
+
+        file.write_text('extends = "rides"\n[travel.straight_line]\ncircuity = 1.35\ndistance_exponent = 0.6', "utf-8")
+        adopted = await run("publish", str(file), "--operator", "olu", *at(server), "--overwrite")
+
+    for text in "The travel model changes", "15 km", "$56.35", "$48.27":
+        assert text in adopted.stdout
 
 
 async def test_a_market_keeps_its_time_zone_until_a_publication_names_another(postgres) -> None:

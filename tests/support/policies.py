@@ -1,0 +1,14 @@
+"""The shared test policy: a preset with a travel model whose times and prices are easy to calculate by hand."""
+
+from __future__ import annotations
+
+from dispatcher import policy
+from gig.v1 import pb
+
+# 1.2 times the straight line, at a constant speed. Place this line before the first table of a policy file.
+STEADY_TRAVEL = "travel.straight_line = { circuity = 1.2, speeds_mps = [5.5] }\n"
+
+
+def steady_policy(preset: str = "plain") -> pb.Policy:
+    """Return a preset with STEADY_TRAVEL."""
+    return policy.parse(f'extends = "{preset}"\n{STEADY_TRAVEL}', preset)
