@@ -11,7 +11,6 @@ from unittest.mock import patch
 import asyncpg
 from prometheus_client import CollectorRegistry
 
-from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import MarketUnavailable
 from dispatcher.core.times import SECOND
@@ -28,6 +27,7 @@ from services.worker.dispatch.ticks import Ticks
 from services.worker.market_host import MarketHost
 from tests.support.hosting import market_host, until_accepting
 from tests.support.kit import place_at, spec
+from tests.support.policies import steady_policy
 from tests.support.times import START_US
 
 JOBS = 6
@@ -128,10 +128,10 @@ class BrokenMarket:
 
 def broken_policy() -> pb.Policy:
     """Return the plain policy with surge, and with queues without grace time."""
-    chosen = policy.load("plain")
+    chosen = steady_policy()
     chosen.ClearField("notice_period")
     if not chosen.HasField("surge"):
-        chosen.surge.CopyFrom(policy.load("city").surge)
+        chosen.surge.CopyFrom(steady_policy("city").surge)
     chosen.queues.exit_grace.seconds = 0
     return chosen
 

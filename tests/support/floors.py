@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from dispatcher import policy
 from dispatcher.pricing import floors
 from gig.v1 import pb
+from tests.support.policies import steady_policy
 
 
 def with_fixed_rates(preset: str) -> pb.Policy:
     """Return a preset with its rates of January 2025 on every day, in one row."""
-    chosen = policy.load(preset)
+    chosen = steady_policy(preset)
     for floor in chosen.floors:
         amounts = {name: getattr(rate, name) for name, rate in floors.get_rates_on(floor, "2025-01-01").items()}
         del floor.rates[:]

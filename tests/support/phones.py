@@ -6,7 +6,6 @@ from math import ceil
 
 import numpy as np
 
-from dispatcher import policy
 from dispatcher.core.commands import PositionUpdate
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND
@@ -23,6 +22,7 @@ from tests.support.kit import HERE, LatLng, MarketHarness, Phone
 from tests.support.logs import violations
 from tests.support.measures.ledger import check_accruals
 from tests.support.measures.open_work import replay_state
+from tests.support.policies import steady_policy
 
 SEND_EVERY_S = 60
 
@@ -34,7 +34,7 @@ def between(start: LatLng, end: LatLng, share: float) -> LatLng:
 def with_sharing(chosen: pb.Policy) -> pb.Policy:
     """Return a copy of a policy in which a courier can have many jobs."""
     chosen = copy_message(chosen)
-    chosen.matching.CopyFrom(policy.load("delivery").matching)
+    chosen.matching.CopyFrom(steady_policy("delivery").matching)
     return chosen
 
 

@@ -32,6 +32,7 @@ from load_tests.traces.source import TraceMetadata
 from services.worker.methods.statements import parse_period
 from tests.dispatcher.core.test_time_zones import DAYS
 from tests.support.kit import HERE, THERE, MarketHarness, place_at, spec
+from tests.support.policies import steady_policy
 
 NEW_YORK = "America/New_York"
 KATHMANDU = "Asia/Kathmandu"
@@ -39,7 +40,7 @@ KATHMANDU = "Asia/Kathmandu"
 
 def daily(zone: str) -> pb.Policy:
     """Return a policy with pay periods of a day."""
-    chosen = policy.load("prop22")
+    chosen = steady_policy("prop22")
     chosen.time_zone = zone
     chosen.pay_period.length.seconds = 86_400
     chosen.ClearField("notice_period")

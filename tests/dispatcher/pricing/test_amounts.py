@@ -19,6 +19,7 @@ from dispatcher.pricing.tariffs import MAX_JOB_AMOUNT, MAX_SUM, saturate
 from gig.v1 import pb
 from tests.support.floors import shift_floor, with_fixed_rates
 from tests.support.kit import MarketHarness
+from tests.support.policies import steady_policy
 from tests.support.zones import collection, square
 
 DAY_S = 86_400.0
@@ -103,7 +104,7 @@ def test_amounts_fit_for_the_most_expensive_policies_and_the_longest_trips(data:
 
 
 def test_a_trip_that_costs_too_much_is_refused_with_its_field() -> None:
-    chosen = policy.load("plain")
+    chosen = steady_policy()
     for fare in chosen.fares:
         fare.per_km = fare.per_minute = GREATEST
     chosen.jobs.longest_trip.seconds = 86_400

@@ -9,7 +9,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher import policy
 from dispatcher.core.commands import Command, PositionUpdate
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND
@@ -23,6 +22,7 @@ from gig.v1 import pb
 from tests.support.floors import add_floors
 from tests.support.kit import LatLng, MarketHarness, intervention, place_at
 from tests.support.market.operations import AGREED, BY, assign, to
+from tests.support.policies import steady_policy
 
 KITCHEN = (40.75, -73.995)
 WEST = (40.75, -73.99)
@@ -45,7 +45,7 @@ class Driving:
     """Bo, whose position the market always knows, and the metres that he has driven for jobs."""
 
     def __init__(self, at: LatLng, **sharing: object) -> None:
-        chosen = policy.load("shared")
+        chosen = steady_policy("shared")
         chosen.ClearField("floors")
         add_floors(chosen, "prop22")
         chosen.jobs.memory.seconds = 86_400

@@ -11,7 +11,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import duration_us, timestamp, timestamp_us
 from dispatcher.market import queries
@@ -23,6 +22,7 @@ from services.worker.host.live_jobs import Column
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.interventions import intervene
 from tests.support.kit import spec
+from tests.support.policies import steady_policy
 from tests.support.signing import caller
 from tests.support.stream import go_online
 
@@ -34,7 +34,7 @@ IN_PROGRESS = sorted(set(pb.JobState.values()) - TERMINAL - {0, pb.JOB_STATE_QUO
 
 @pytest.fixture
 async def market(pool, postgres, tmp_path) -> AsyncIterator[HandMarket]:
-    chosen = policy.load("delivery")
+    chosen = steady_policy("delivery")
     chosen.matching.sharing.jobs_per_courier = chosen.matching.sharing.jobs_per_offer = 2
     chosen.jobs.estimates.ClearField("preparation")
     async with hand_market(pool, postgres, tmp_path, chosen) as market:

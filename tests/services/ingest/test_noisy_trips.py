@@ -12,13 +12,13 @@ from typing import NamedTuple
 
 import pytest
 
-from dispatcher import policy
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from geo.units import Point
 from gig.v1 import pb
 from tests.support.data import require_data
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import spec
+from tests.support.policies import steady_policy
 from tests.support.signing import caller
 from tests.support.stream import CourierClient, go_online
 
@@ -37,7 +37,7 @@ class Fix(NamedTuple):
 @pytest.fixture
 async def market(pool, postgres, tmp_path) -> AsyncIterator[HandMarket]:
     """Serve a market with token fares, because GPS evidence is only required for pay that the platform funds."""
-    chosen = policy.load("rides")
+    chosen = steady_policy("rides")
     for fare in chosen.fares:
         fare.CopyFrom(pb.Tariff(kind=fare.kind, base=FARE))
     async with hand_market(pool, postgres, tmp_path, chosen) as served:

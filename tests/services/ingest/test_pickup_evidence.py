@@ -21,11 +21,12 @@ from services.ingest.intake import PendingBatch
 from tests.sizes import costly
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import HERE, north, spec
+from tests.support.policies import steady_policy
 from tests.support.stream import go_online
 from tests.support.zones import collection, square
 
 # As in a market from `gig init`, a locked phone keeps its position for 30 min.
-RULES = policy.apply_changes(policy.load("rides"), 'couriers = {position_limit = "1800s", silence_limit = "7200s"}')
+RULES = policy.apply_changes(steady_policy("rides"), 'couriers = {position_limit = "1800s", silence_limit = "7200s"}')
 FEE = 500
 ROUGH = 900
 SILENT = None

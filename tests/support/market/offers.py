@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import numpy as np
 
-from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.explain.no_offer import Reruns
@@ -12,6 +11,7 @@ from dispatcher.market import Market, queries
 from geo.travel.roads.model import Roads
 from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, in_queue
+from tests.support.policies import steady_policy
 from tests.support.zones import collection, square
 
 WEST = (40.75, -73.990)
@@ -21,7 +21,7 @@ NEAR_EAST = (40.7505, -73.961)
 
 
 def sharing(**changes: object) -> pb.Policy:
-    chosen = policy.load("shared")
+    chosen = steady_policy("shared")
     for name, value in changes.items():
         setattr(chosen.matching.sharing, name, value)
     return chosen
@@ -32,7 +32,7 @@ COURIERS = ("bo", "cy", "di", "ed", "flo")
 
 
 def waves_of(size: int, spread_s: int = 0) -> MarketHarness:
-    chosen = policy.load("plain")
+    chosen = steady_policy()
     chosen.offers.wave_size = size
     if spread_s:
         chosen.offers.wave_spread.seconds = spread_s
@@ -56,7 +56,7 @@ CAR_PARK = (40.04, -73.96)
 
 
 def queues(no_shows: int = 1) -> pb.Policy:
-    chosen = policy.load("plain")
+    chosen = steady_policy()
     chosen.queues.no_shows = no_shows
     chosen.queues.exit_grace.seconds = 60
     return chosen

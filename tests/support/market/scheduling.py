@@ -10,6 +10,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from gig.v1 import pb
 from tests.support.kit import MarketHarness, spec
+from tests.support.policies import steady_policy
 
 MINUTE = 60
 HOUR = 3600
@@ -18,7 +19,7 @@ HOUR = 3600
 def scheduling(more: str = "") -> pb.Policy:
     """Return the default policy with reservations a day ahead, to confirm an hour before the pickup."""
     text = f'extends = "plain"\n[matching.scheduling]\noffer_ahead = "86400s"\n{more}'
-    return policy.parse(text, "test")
+    return policy.parse(text, "test", steady_policy())
 
 
 def scheduled(harness: MarketHarness, job_id: str = "job", in_s: float = 12 * HOUR, **more: object) -> pb.Job:

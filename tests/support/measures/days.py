@@ -21,6 +21,7 @@ from gig.v1 import pb
 from tests.sizes import full_only
 from tests.support.kit import SECRET, LatLng, MarketHarness, intervention, north
 from tests.support.measures.diary import AT_PICKUP, ON_JOB, WAITING, Diary
+from tests.support.policies import steady_policy
 
 WEEK_ENDS = ("2021-03-22T01:00+04:30", "2020-09-21T00:00+03:30")
 SEEDS = [0, *full_only(1)]
@@ -77,7 +78,7 @@ class _Scenario(MarketHarness):
         self.fates = cycle(self.chance.sample(FATES, len(FATES)))
         self.phones_to_lose = 0
 
-        self.policy = policies.parse(POLICY, "test")
+        self.policy = policies.parse(POLICY, "test", steady_policy())
         self.take(self.market.decide_opening("test", self.policy, self.now, "", secret=SECRET))
         scripts = [self.order(), *(self.work(number) for number in range(COURIERS)), self.operate()]
         self.pauses = dict.fromkeys(scripts, 0)

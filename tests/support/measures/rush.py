@@ -20,6 +20,7 @@ from load_tests.simulation.engine import Priority
 from load_tests.simulation.replay.scenario import prepare_scenario
 from load_tests.simulation.replay.trace_replay import TraceReplay
 from load_tests.traces.reading import read_trace
+from tests.support.policies import steady_policy
 
 START = datetime(2026, 5, 4, 10, tzinfo=UTC)
 START_US = int(START.timestamp()) * 10**6
@@ -59,7 +60,7 @@ class Morning:
         head = "courier_id,online_time,offline_time,latitude,longitude"
         (folder / "day.shifts.csv").write_text("\n".join([head, *shifts]), "utf-8")
 
-        chosen = policy.apply_changes(policy.load("plain"), self.changes)
+        chosen = policy.apply_changes(steady_policy(), self.changes)
         scenario = prepare_scenario(read_trace(folder / "day.csv"), chosen, settings.load("fixed"), seed)
         log = []
         replay = TraceReplay(Market.new(), scenario, log.extend)

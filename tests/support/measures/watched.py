@@ -11,13 +11,14 @@ from gig.v1 import pb
 from tests.support.kit import MarketHarness, intervention, north
 from tests.support.market.operations import AGREED, BY, to
 from tests.support.measures.ledger import read_metric
+from tests.support.policies import steady_policy
 
 
 class WatchedMarket(MarketHarness):
     """A harness for the policy "plain" with ``changes``."""
 
     def __init__(self, changes: dict | None = None, **more: object) -> None:
-        super().__init__(policy.apply_changes(policy.load("plain"), changes or {}), **more)
+        super().__init__(policy.apply_changes(steady_policy(), changes or {}), **more)
         self.measures = Measures()
 
     def read(self) -> Reading:

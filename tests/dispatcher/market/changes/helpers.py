@@ -7,6 +7,7 @@ from dispatcher.ledger.accounts import CASH_ON_DELIVERY
 from gig.v1 import pb
 from tests.support.kit import north
 from tests.support.phones import PhoneBench
+from tests.support.policies import steady_policy
 
 DOOR = north(4000)
 BETWEEN = north(2000, 1000)
@@ -17,7 +18,7 @@ TWO = pb.Load(parcels=2)
 
 def aboard(follow_up: str, preset: str = "plain", **more: object) -> PhoneBench:
     text = f'extends = "{preset}"\n[jobs.nobody_there]\nfollow_up = "FOLLOW_UP_KIND_{follow_up}"'
-    harness = PhoneBench(policy.parse(text, "test"))
+    harness = PhoneBench(policy.parse(text, "test", steady_policy()))
     harness.online()
     harness.accept(**{"kind": pb.JOB_KIND_DELIVERY, "dropoff": DOOR, **more})
     harness.progress("PICKED_UP")

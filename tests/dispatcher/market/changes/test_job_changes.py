@@ -6,7 +6,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, InvalidField, NotFound, NotYours, WrongState
@@ -41,6 +40,7 @@ from tests.support.market.changes import (
 )
 from tests.support.market.offers import EAST, NEAR_EAST, NEAR_WEST, WEST, sharing
 from tests.support.market.plans import checked_plan
+from tests.support.policies import steady_policy
 from tests.support.zones import collection, square
 
 
@@ -386,7 +386,7 @@ STEPS = st.one_of(
 
 @given(chosen=st.sampled_from(["plain", "shared"]), steps=st.lists(STEPS, max_size=8))
 def test_after_any_changes_the_plan_is_valid_and_the_log_rebuilds_the_market(chosen, steps) -> None:
-    harness = MarketHarness(policy.load(chosen))
+    harness = MarketHarness(steady_policy(chosen))
     harness.online(capacity=pb.Load(persons=4))
     harness.place()
     for step in (("wait", 1), *steps, ("serve",), *steps):

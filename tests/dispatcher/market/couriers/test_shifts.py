@@ -6,7 +6,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
@@ -14,6 +13,7 @@ from dispatcher.market.engine.scheduler import Chore, Scheduler, SimulatedPositi
 from gig.v1 import pb
 from tests.support.kit import SECRET, MarketHarness
 from tests.support.logs import violations
+from tests.support.policies import steady_policy
 
 HOUR = 3600
 # Bo repeats these actions. Accepting a job counts as activity, like all others.
@@ -24,7 +24,7 @@ class Workday(MarketHarness):
     """Bo goes online at second 0 and earns a cent a second. Bo's phone keeps sending positions."""
 
     def __init__(self) -> None:
-        chosen = policy.load("plain")
+        chosen = steady_policy()
         chosen.employment.hourly_wage = HOUR
         super().__init__(chosen)
         self.start_us = self.now

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, NotFound, NotYours, RequestReused, WrongState
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
@@ -13,6 +12,7 @@ from dispatcher.market import queries
 from gig.v1 import pb
 from tests.support.floors import shift_floor
 from tests.support.kit import HERE, THERE, MarketHarness, call_by, spec
+from tests.support.policies import steady_policy
 
 FAR = (41.5, -73.0)
 
@@ -194,7 +194,7 @@ def test_a_quote_holds_its_price_and_then_expires() -> None:
     trip = spec(dropoff=(40.80, -73.95))
     harness.do(Command(pb.QuoteJobRequest(client_id="ann", spec=trip), item_id="q1"))
     quoted = harness.job("q1").fare.total.minor_units
-    dearer = policy.load("plain")
+    dearer = steady_policy()
     dearer.fares[0].base += 1000
     harness.do(Command(pb.SetPolicyRequest(policy=dearer, operator_id="op")))
     harness.do(Command(pb.PlaceJobRequest(quote_id="q1", client_id="ann")))
@@ -228,7 +228,7 @@ def test_a_late_cancellation_pays_the_courier_and_an_early_one_is_free() -> None
 
 
 def test_a_pay_floor_raises_the_pay_of_a_shift_and_shows_the_calculation() -> None:
-    chosen = policy.load("plain")
+    chosen = steady_policy()
     chosen.floors.append(shift_floor(2100))
     harness = MarketHarness(chosen)
     harness.online()
@@ -376,11 +376,11 @@ def test_each_reported_step_advances_the_job() -> None:
 
 
 def test_a_policy_with_a_notice_period_takes_effect_at_its_time() -> None:
-    chosen = policy.load("colorado")
+    chosen = steady_policy("colorado")
     harness = MarketHarness(chosen)
     tomorrow = harness.now + 86_400_000_000
     early = Command(
-        pb.SetPolicyRequest(policy=policy.load("fairwork"), operator_id="olu", effective_time=timestamp(tomorrow))
+        pb.SetPolicyRequest(policy=steady_policy("fairwork"), operator_id="olu", effective_time=timestamp(tomorrow))
     )
     with pytest.raises(InvalidField, match="at least 14 d from now"):
         harness.do(early)
@@ -388,7 +388,7 @@ def test_a_policy_with_a_notice_period_takes_effect_at_its_time() -> None:
         harness.do(
             Command(pb.SetPolicyRequest(policy=chosen, operator_id="olu", effective_time=timestamp(harness.now - 1)))
         )
-    harness.do(Command(pb.SetPolicyRequest(policy=policy.load("fairwork"), operator_id="olu")))
+    harness.do(Command(pb.SetPolicyRequest(policy=steady_policy("fairwork"), operator_id="olu")))
     announced = queries.announced_policy(harness.market)
     assert announced.policy.name == "fairwork"
     harness.wait(14 * 86_400 - 1)

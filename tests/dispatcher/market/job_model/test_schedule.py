@@ -6,7 +6,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.times import SECOND, duration, duration_us, timestamp, timestamp_us
@@ -21,6 +20,7 @@ from tests.support.kit import START, MarketHarness, north, spec, stop
 from tests.support.logs import violations
 from tests.support.market.changes import accept, answer, dropoff, orders_of, quote
 from tests.support.market.plans import checked_plan
+from tests.support.policies import steady_policy
 
 HOUR = 3600 * SECOND
 DELIVERY = pb.JOB_KIND_DELIVERY
@@ -64,7 +64,7 @@ def place(harness: MarketHarness, job: pb.JobSpec, job_id: str = "job") -> pb.Jo
 
 
 def accepted(job: pb.JobSpec, preset: str = "plain") -> MarketHarness:
-    harness = MarketHarness(policy.load(preset))
+    harness = MarketHarness(steady_policy(preset))
     harness.online()
     place(harness, job)
     harness.round()
@@ -136,7 +136,7 @@ def test_the_wait_for_a_window_is_not_paid_again_at_an_earlier_stop(number: int)
 
 @EVERY_STOP
 def test_a_tariff_without_a_rate_per_minute_pays_ordered_time_as_waiting(number: int) -> None:
-    chosen = policy.load("plain")
+    chosen = steady_policy()
     for tariff in chosen.pays:
         tariff.per_minute = 0
     harness = MarketHarness(chosen)
@@ -187,7 +187,7 @@ def test_a_courier_is_not_late_at_a_stop_that_needs_no_report() -> None:
 @pytest.mark.parametrize("number", [FIRST, 1, LAST])
 @pytest.mark.parametrize("comes_after_s", [900, 3 * 3600])
 def test_goods_wait_for_a_courier_as_long_as_their_windows_allow(preset: str, number: int, comes_after_s: int) -> None:
-    harness = MarketHarness(policy.load(preset))
+    harness = MarketHarness(steady_policy(preset))
     place(harness, order(number, before=timestamp(START + 4 * HOUR)))
     harness.wait(comes_after_s)
     harness.online()

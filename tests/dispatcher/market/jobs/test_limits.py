@@ -18,12 +18,13 @@ from dispatcher.market import queries
 from gig.v1 import pb
 from services.calls.errors import to_status
 from tests.support.kit import HERE, START, MarketHarness, place_at, spec
+from tests.support.policies import steady_policy
 
 DAY_S = 86_400
 
 
 def with_limits(**jobs: int) -> pb.Policy:
-    chosen = policy.load("plain")
+    chosen = steady_policy()
     for name, seconds in jobs.items():
         getattr(chosen.jobs, name).CopyFrom(duration(seconds * SECOND))
     return policy.validate_policy(chosen)
@@ -70,7 +71,7 @@ FAR_IN_A_PLANE = (2e6, 0.0)
 
 @pytest.mark.parametrize("name", policy.preset_names())
 def test_every_preset_refuses_trips_beyond_its_limit(name) -> None:
-    chosen = policy.load(name)
+    chosen = steady_policy(name)
     assert 3600 <= chosen.jobs.longest_trip.seconds <= DAY_S
     harness = MarketHarness(chosen)
     planar = chosen.travel.HasField("planar")
@@ -89,7 +90,7 @@ def test_every_preset_refuses_trips_beyond_its_limit(name) -> None:
 
 
 def test_a_policy_without_a_longest_trip_gets_the_default() -> None:
-    chosen = policy.load("plain")
+    chosen = steady_policy()
     chosen.jobs.ClearField("longest_trip")
     harness = MarketHarness(chosen)
     assert queries.policy(harness.market).jobs.longest_trip.seconds == DAY_S
@@ -113,7 +114,7 @@ def test_a_shift_of_more_than_seven_days_is_refused() -> None:
 @pytest.mark.parametrize(("name", "days"), [("start_time", 367), ("end_time", 3661)])
 def test_an_emergency_cap_is_near_the_present(name, days) -> None:
     harness = MarketHarness()
-    chosen = policy.load("plain")
+    chosen = steady_policy()
     command = Command(pb.SetPolicyRequest(policy=chosen, operator_id="olu"))
     cap = command.request.policy.surge.emergency_caps.add(cap_percent=100, reason="a storm")
     getattr(cap, name).CopyFrom(timestamp(START + days * DAY_S * SECOND))
@@ -124,14 +125,14 @@ def test_an_emergency_cap_is_near_the_present(name, days) -> None:
 
 def test_a_market_of_another_year_opens_with_the_caps_of_today() -> None:
     """Recorded days can be replayed under current policies."""
-    chosen = policy.load("plain")
+    chosen = steady_policy()
     cap = chosen.surge.emergency_caps.add(cap_percent=100, reason="a storm")
     cap.start_time.CopyFrom(timestamp(START + 4000 * DAY_S * SECOND))
     assert list(queries.policy(MarketHarness(chosen).market).surge.emergency_caps) == [cap]
 
 
 def test_all_errors_of_a_policy_are_listed_together() -> None:
-    chosen = policy.load("plain")
+    chosen = steady_policy()
     chosen.ratings.half_life.seconds = 0
     chosen.matching.weights.overdue = float("nan")
     chosen.surge.tick.seconds = -1
@@ -152,7 +153,7 @@ def test_all_errors_of_a_policy_are_listed_together() -> None:
 
 
 def test_the_error_for_a_policy_with_many_faults_has_a_limited_size() -> None:
-    chosen = policy.load("plain")
+    chosen = steady_policy()
     for _ in range(100):
         chosen.surge.emergency_caps.add(cap_percent=1, zone="x" * 300)
         chosen.cancellations.add(fee_minor_units=-1)

@@ -23,6 +23,7 @@ from tests.support.market.scheduling import (
     scheduling,
     until_pickup,
 )
+from tests.support.policies import steady_policy
 
 UNASSIGN = intervention("unassign_job", "job", **BY)
 
@@ -37,7 +38,7 @@ def asked(harness: MarketHarness) -> set[str]:
 @pytest.mark.parametrize("offers", ["", 'reoffer_after = "0s"', "wave_size = 2"])
 @pytest.mark.parametrize("how", ["open offer", "accepted", "other declines offer", "other declines job", "reserved"])
 def test_an_unassigned_job_is_not_offered_straight_back(how, offers) -> None:
-    harness = MarketHarness(policy.parse(f'extends = "plain"\n[offers]\n{offers}', "test"))
+    harness = MarketHarness(policy.parse(f'extends = "plain"\n[offers]\n{offers}', "test", steady_policy()))
     harness.online("bo")
     harness.online("di")
 
@@ -85,7 +86,7 @@ def test_the_only_courier_gets_an_unassigned_job_again_after_the_wait() -> None:
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize("chosen", [policy.load("plain"), policy.load("shared"), scheduling()], ids=range(3))
+@pytest.mark.parametrize("chosen", [steady_policy(), steady_policy("shared"), scheduling()], ids=range(3))
 @pytest.mark.parametrize("mode", [OFFER, AGREED])
 @pytest.mark.parametrize(("in_s", "offline"), [(40 * MINUTE, False), (3 * HOUR, True), (6 * 24 * HOUR, True)])
 def test_a_courier_whom_an_operator_chooses_for_a_scheduled_job_does_it(chosen, mode, in_s, offline) -> None:

@@ -21,6 +21,7 @@ from tests.sizes import costly
 from tests.support.floors import shift_floor
 from tests.support.kit import MarketHarness, intervention, north, stop
 from tests.support.market.operations import AGREED, BY, to
+from tests.support.policies import steady_policy
 
 FLOORS = [
     pb.PayFloor(counts=f"COUNTED_WORK_{counts}", settled=f"SETTLED_BY_{settled}", rates=[rates])
@@ -34,8 +35,8 @@ FLOORS = [
 
 @st.composite
 def policies(draw: st.DrawFn) -> pb.Policy:
-    chosen = policy.load("plain")
-    chosen.matching.sharing.MergeFrom(policy.load("delivery").matching.sharing)
+    chosen = steady_policy()
+    chosen.matching.sharing.MergeFrom(steady_policy("delivery").matching.sharing)
     chosen.surge.prior_couriers = 0.1
     chosen.surge.balance = 0.01
     chosen.surge.pass_through_basis_points = draw(st.sampled_from([8000, 3000]))
@@ -176,7 +177,7 @@ def work_hour(harness: MarketHarness) -> list[pb.Event]:
 
 def test_a_rate_cut_and_a_new_floor_match_hand_calculations() -> None:
     log = work_hour(MarketHarness())
-    proposed = policy.load("plain")
+    proposed = steady_policy()
     proposed.pays[0].per_km = 100
 
     (bo,) = reprice(log, proposed).couriers
@@ -188,18 +189,18 @@ def test_a_rate_cut_and_a_new_floor_match_hand_calculations() -> None:
 
 
 def test_a_new_floor_counts_before_its_pay_period_has_ended() -> None:
-    proposed = policy.load("plain")
+    proposed = steady_policy()
     proposed.floors.append(FLOORS[2])
     assert reprice(work_hour(MarketHarness()), proposed).couriers[0].pay.after == 4500 + 6 * 20
 
 
 @pytest.mark.parametrize(("floor", "guaranteed"), [(FLOORS[1], 3000), (FLOORS[2], 4500 + 6 * 20)])
 def test_removing_a_floor_is_a_loss_before_its_top_up_is_paid(floor: pb.PayFloor, guaranteed: int) -> None:
-    current = policy.load("plain")
+    current = steady_policy()
     current.floors.append(floor)
     still_online = work_hour(MarketHarness(current))[:-1]
 
-    (bo,) = reprice(still_online, policy.load("plain")).couriers
+    (bo,) = reprice(still_online, steady_policy()).couriers
 
     assert (bo.pay.before, bo.pay.after) == (guaranteed, 1551)
 
@@ -207,11 +208,11 @@ def test_removing_a_floor_is_a_loss_before_its_top_up_is_paid(floor: pb.PayFloor
 def test_a_cut_after_a_larger_raise_is_a_loss() -> None:
     harness = MarketHarness()
     work_hour(harness)
-    raised = policy.load("plain")
+    raised = steady_policy()
     raised.pays[0].base += 100
     harness.do(Command(pb.SetPolicyRequest(policy=raised, operator_id="olu")))
 
-    cut = policy.load("plain")
+    cut = steady_policy()
     cut.pays[0].base += 90
 
     preview = reprice(work_hour(harness), cut)
@@ -234,7 +235,7 @@ def test_a_metered_ride_keeps_its_fare_when_only_pay_changes() -> None:
         harness.progress("COMPLETED")
         return harness.log
 
-    metered = policy.load("plain")
+    metered = steady_policy()
     metered.payments.taximeter = True
     log = ride(metered)
     metered.pays[0].base += 100
@@ -248,7 +249,7 @@ def test_cancellations_and_prices_from_a_plugin_are_kept_and_counted() -> None:
     harness.assign()
     harness.wait(200)
     harness.do(Command(pb.CancelJobRequest(job_id="job", client_id="ann")))
-    proposed = policy.load("plain")
+    proposed = steady_policy()
     proposed.pays[0].base = 0
 
     preview = reprice(harness.log, proposed)
@@ -263,7 +264,7 @@ def test_a_delivery_that_is_taken_back_pays_nothing_under_either_policy() -> Non
     harness.online()
     harness.serve(kind=pb.JOB_KIND_DELIVERY)
     harness.do(intervention("take_back_delivery", "job", **BY))
-    proposed = policy.load("plain")
+    proposed = steady_policy()
     proposed.pays[1].base = 0
 
     preview = reprice(harness.log, proposed)
@@ -272,7 +273,7 @@ def test_a_delivery_that_is_taken_back_pays_nothing_under_either_policy() -> Non
 
 
 def with_wage(wage: int) -> pb.Policy:
-    return policy.apply_changes(policy.load("plain"), f"employment.hourly_wage = {wage}")
+    return policy.apply_changes(steady_policy(), f"employment.hourly_wage = {wage}")
 
 
 def test_an_open_shift_earns_the_wage_that_replaces_its_job_pay() -> None:
@@ -295,7 +296,7 @@ def test_a_corrected_timesheet_is_repriced_at_the_new_wage() -> None:
 
 def test_a_matching_weight_is_named_as_not_evaluated() -> None:
     current = queries.policy(MarketHarness().market)
-    proposed = policy.load("plain")
+    proposed = steady_policy()
     proposed.matching.weights.job_age = 3
     assert not changes_prices(current, proposed)
 

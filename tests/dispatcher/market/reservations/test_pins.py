@@ -32,6 +32,7 @@ from tests.support.market.scheduling import (
     scheduled,
     until_pickup,
 )
+from tests.support.policies import steady_policy
 
 TODAY = date(2023, 11, 14)
 TOMORROW = date(2023, 11, 15)
@@ -40,7 +41,7 @@ OFFLINE = Command(pb.GoOfflineRequest(courier_id="bo"))
 
 def market(preset: str = "plain", wage: int = 1500, more: str = "") -> MarketHarness:
     """Return a market with the courier Bo, who was never online."""
-    harness = MarketHarness(policy.apply_changes(policy.load(preset), f"employment.hourly_wage = {wage}\n{more}"))
+    harness = MarketHarness(policy.apply_changes(steady_policy(preset), f"employment.hourly_wage = {wage}\n{more}"))
     harness.do(Command(pb.SetProfileRequest(person_id="bo", roles=["courier"])))
     return harness
 

@@ -6,7 +6,6 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.explain.no_offer import PLANNED_FOR_ANOTHER, PLANNED_FOR_YOU, Reruns
@@ -19,6 +18,7 @@ from matching.solve.round import fall_back, solve
 from tests.sizes import costly
 from tests.support.kit import HERE, MarketHarness, north
 from tests.support.logs import violations
+from tests.support.policies import steady_policy
 
 # A leg is 1.2 times the straight line, so a courier needs 25 min for 7.5 km.
 SPEED_MPS = 6.0
@@ -28,7 +28,7 @@ DELIVERY = pb.JOB_KIND_DELIVERY
 
 def market(preset: str = "plain", changes: str = "") -> MarketHarness:
     speed = f"travel.straight_line.speeds_mps = [{SPEED_MPS}]\n"
-    return MarketHarness(apply_changes(policy.load(preset), speed + changes))
+    return MarketHarness(apply_changes(steady_policy(preset), speed + changes))
 
 
 def book(harness: MarketHarness, job_id: str = "job", in_s: int = 3600, **more: object) -> None:

@@ -6,7 +6,6 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.notice import build_short_notice
@@ -18,6 +17,7 @@ from matching.solve.round import solve
 from tests.sizes import costly
 from tests.support.kit import HERE, LatLng, MarketHarness, intervention, north, place_at
 from tests.support.market.offers import why
+from tests.support.policies import steady_policy
 from tests.support.zones import collection, square
 
 SPEED_MPS = 10
@@ -48,7 +48,7 @@ def accept_ride(harness: MarketHarness, job_id: str, client_id: str, pickup: Lat
 
 def market(*recent_s: float, changes: str = "", zones: str = "") -> MarketHarness:
     """Return a market in which other cars have just accepted rides at these times from Bo, who is idle."""
-    harness = MarketHarness(apply_changes(apply_changes(policy.load("rides"), CHANGES), changes), zones)
+    harness = MarketHarness(apply_changes(apply_changes(steady_policy("rides"), CHANGES), changes), zones)
     for number, seconds in enumerate(recent_s):
         accept_ride(harness, f"recent-{number}", f"rider-{number}", at(seconds))
     harness.online("bo")
@@ -90,7 +90,7 @@ def test_couriers_are_told_the_rule() -> None:
     harness = market(0, 0, 0)
     assert not is_offered(harness, 600)
     assert why(harness, "bo").sentence == f"You weren't considered because {RULE}."
-    assert "waiting for a closer ride" in " ".join(build_short_notice(policy.load("rides")))
+    assert "waiting for a closer ride" in " ".join(build_short_notice(steady_policy("rides")))
 
 
 def test_a_car_on_the_outskirts_has_nothing_better_to_wait_for() -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.narrator import Narrator
@@ -16,11 +15,12 @@ from matching.solve.round import solve
 from tests.support.floors import shift_floor
 from tests.support.kit import START, MarketHarness, north
 from tests.support.market.offers import why
+from tests.support.policies import steady_policy
 
 
 def with_orders(ready_in_s: int) -> MarketHarness:
     """Return a market with one courier, and two orders from restaurants en route to the same door."""
-    harness = MarketHarness(policy.load("delivery"))
+    harness = MarketHarness(steady_policy("delivery"))
     harness.online()
     for job_id, metres in ("first", 100), ("second", 150):
         ready = timestamp(START + ready_in_s * SECOND)
@@ -76,7 +76,7 @@ def test_a_round_with_another_courier_on_the_log_is_not_verified(field: str) -> 
 
 @pytest.mark.parametrize("solver", ["SOLVER_ROUTE_SEARCH", "SOLVER_MIN_COST_FLOW"])
 def test_couriers_and_operator_but_no_client_learn_that_a_job_is_planned(solver: str) -> None:
-    chosen = policy.load("delivery")
+    chosen = steady_policy("delivery")
     chosen.matching.solver = solver
     harness = MarketHarness(chosen)
     harness.online()
@@ -98,7 +98,7 @@ def test_couriers_and_operator_but_no_client_learn_that_a_job_is_planned(solver:
 
 @pytest.mark.parametrize("kind", [pb.JOB_KIND_DELIVERY, pb.JOB_KIND_RIDE])
 def test_a_job_does_not_wait_for_ever_for_a_courier_who_makes_no_progress(kind: int) -> None:
-    harness = MarketHarness(policy.load("delivery"))
+    harness = MarketHarness(steady_policy("delivery"))
     harness.online()
     harness.place("aboard", kind=kind, dropoff=north(2_000), pickup_after=timestamp(START + SECOND))
     harness.round()
@@ -118,7 +118,7 @@ def test_a_job_does_not_wait_for_ever_for_a_courier_who_makes_no_progress(kind: 
 @pytest.mark.parametrize("is_pooled", [False, True])
 @pytest.mark.parametrize(("waited_s", "courier_id"), [(0, "bo"), (600, "bo"), (2_400, "far")])
 def test_a_ride_goes_to_a_courier_further_away_once_the_near_one_is_overdue(is_pooled, waited_s, courier_id) -> None:
-    chosen = policy.load("rides")
+    chosen = steady_policy("rides")
     chosen.matching.forward.horizon.seconds = 900
     chosen.matching.sharing.under_way = is_pooled
     chosen.matching.promise.keep = False
@@ -138,7 +138,7 @@ def test_a_ride_goes_to_a_courier_further_away_once_the_near_one_is_overdue(is_p
 
 def test_driving_to_a_pickup_costs_more_unless_a_floor_pays_for_the_time() -> None:
     def deadhead(floor_per_hour: int) -> float:
-        chosen = policy.load("delivery")
+        chosen = steady_policy("delivery")
         chosen.floors.append(shift_floor(floor_per_hour))
         chosen.matching.weights.deadhead = 0.25
         chosen.matching.weights.unpaid_driving = 0.5

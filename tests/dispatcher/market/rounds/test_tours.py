@@ -19,6 +19,7 @@ from gig.v1 import pb
 from tests.sizes import costly
 from tests.support.kit import HERE, LatLng, MarketHarness, north, place_at
 from tests.support.logs import violations
+from tests.support.policies import steady_policy
 
 MEAL = pb.GOODS_MEAL
 EXPRESS = pb.GOODS_EXPRESS
@@ -26,7 +27,7 @@ DOORS = st.builds(north, st.integers(-2000, 2000), st.integers(-2000, 2000))
 
 
 def market(*capacities: int) -> MarketHarness:
-    harness = MarketHarness(policy.load("parcels"))
+    harness = MarketHarness(steady_policy("parcels"))
     for name, parcels in zip(("bo", "cy", "dee"), capacities, strict=False):
         harness.online(name, capacity=pb.Load(parcels=parcels), skills=[name])
     return harness
@@ -56,7 +57,7 @@ def test_forty_parcels_are_one_offer_with_one_visit_to_the_shop_and_a_meal_can_i
     assert tour.pay.minor_units == sum(harness.job(job_id).pay.total.minor_units for job_id in parcels)
     assert tour.tour_distance_metres == pytest.approx(1.2 * 1000 * tau * 39 / 40, rel=0.01)
     harness.do(
-        Command(pb.SetPolicyRequest(operator_id="olu", policy=policy.load("parcels")))
+        Command(pb.SetPolicyRequest(operator_id="olu", policy=steady_policy("parcels")))
     )  # the offer is checked again
     harness.answer(tour.offer_id)
     assert all(
@@ -228,7 +229,7 @@ def test_parcels_that_would_be_late_after_a_less_urgent_tour_interrupt_it() -> N
 @pytest.mark.parametrize("follow_up", ["RETURN", "SECOND_ATTEMPT"])
 def test_a_tour_goes_on_after_nobody_was_at_a_door(follow_up: str) -> None:
     text = f'extends = "parcels"\n[jobs.nobody_there]\nfollow_up = "FOLLOW_UP_KIND_{follow_up}"'
-    harness = MarketHarness(policy.parse(text, "test"))
+    harness = MarketHarness(policy.parse(text, "test", steady_policy()))
     harness.online(vehicle_type=pb.VEHICLE_TYPE_CARGO_BIKE)
     missed, *others = start_tour(harness)
     harness.progress("ARRIVED_AT_DROPOFF", missed)
@@ -245,6 +246,6 @@ def test_a_tour_goes_on_after_nobody_was_at_a_door(follow_up: str) -> None:
 def test_the_order_or_the_policy_says_what_a_delivery_carries_and_only_a_meal_is_prepared(
     preset, ordered, goods
 ) -> None:
-    harness = MarketHarness(policy.load(preset))
+    harness = MarketHarness(steady_policy(preset))
     job = harness.job(order(harness, north(900), goods=ordered))
     assert (job.goods, job.HasField("estimated_ready_time")) == (goods, goods == MEAL)

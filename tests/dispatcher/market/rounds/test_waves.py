@@ -6,7 +6,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
 from dispatcher.explain.decisions import explain
@@ -18,6 +17,7 @@ from tests.support.kit import HERE, MarketHarness, intervention
 from tests.support.logs import violations
 from tests.support.market.agreement import check_records_agree
 from tests.support.market.offers import COURIERS, offered, waves_of
+from tests.support.policies import steady_policy
 
 TAKEN = pb.OFFER_OUTCOME_TAKEN
 BY_OPERATOR = {"operator_id": "olu", "reason": "asked by the client"}
@@ -127,7 +127,7 @@ def test_only_couriers_who_are_almost_as_good_join_a_wave_if_the_policy_limits_t
 
 
 def test_a_courier_with_a_job_and_offers_of_several_jobs_get_no_rivals() -> None:
-    chosen = policy.load("shared")
+    chosen = steady_policy("shared")
     chosen.offers.wave_size = 3
     harness = MarketHarness(chosen)
     harness.assign("first", "bo")

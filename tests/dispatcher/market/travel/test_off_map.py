@@ -9,7 +9,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.roles import Role
@@ -18,6 +17,7 @@ from geo.travel.roads.model import Roads, Route, RouteQuery
 from gig.v1 import pb
 from tests.support.kit import HERE, LatLng, MarketHarness, north, place_at, spec, stop
 from tests.support.phones import PhoneBench
+from tests.support.policies import steady_policy
 from tests.support.river import RiverCity
 
 DESK = {"role": Role.OPERATOR, "caller_id": "olu"}
@@ -51,7 +51,7 @@ def route_on_square(start: tuple[int, int], end: tuple[int, int]) -> Route:
     has_router=st.booleans(),
 )
 def test_a_trip_is_never_shorter_than_its_straight_line(points, limit_m, table, has_router) -> None:
-    chosen = policy.load("plain")
+    chosen = steady_policy()
     chosen.travel.street_distance_metres = limit_m
     chosen.jobs.longest_trip.seconds = 86_400
     legs = product(points, points) if has_router else ()
@@ -86,7 +86,7 @@ def test_a_trip_is_never_shorter_than_its_straight_line(points, limit_m, table, 
 )
 def test_the_part_outside_the_map_has_the_circuity_of_the_policy(pickup, route, metres, seconds) -> None:
     routes = {RouteQuery(pickup, AIRPORT, Profile.CAR): route} if route else {}
-    harness = MarketHarness(policy.load("plain"), roads=Roads(RiverCity(profiles=(Profile.CAR,)), routes=routes))
+    harness = MarketHarness(steady_policy(), roads=Roads(RiverCity(profiles=(Profile.CAR,)), routes=routes))
     order(harness, pickup=pickup, dropoff=AIRPORT)
     job = harness.job()
     assert job.trip_source == pb.TRIP_SOURCE_OFF_MAP
@@ -106,7 +106,7 @@ def test_only_the_desk_moves_a_destination_off_the_map() -> None:
 
 @pytest.mark.parametrize("preset", ["plain", "rides", "shared"])
 def test_a_ride_that_leaves_the_map_is_dispatched_and_paid_in_full(preset: str) -> None:
-    bench = PhoneBench(policy.load(preset), roads=Roads(RiverCity()))
+    bench = PhoneBench(steady_policy(preset), roads=Roads(RiverCity()))
     bench.online()
     order(bench, dropoff=AIRPORT)
     quoted = bench.job().pay.total.minor_units, bench.job().fare.total.minor_units

@@ -17,6 +17,7 @@ from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, north
 from tests.support.market.scheduling import HOUR, reserved, scheduled, scheduling
 from tests.support.phones import PhoneBench
+from tests.support.policies import steady_policy
 
 CAR = pb.VEHICLE_TYPE_CAR
 BICYCLE = pb.VEHICLE_TYPE_BICYCLE
@@ -27,7 +28,7 @@ BY_HOUR = f"travel.straight_line.speeds_mps = {[3.0 + hour for hour in range(24)
 
 
 def plain(more: str = "") -> pb.Policy:
-    return policy.parse(f'extends = "plain"\n{more}', "test")
+    return policy.parse(f'extends = "plain"\n{more}', "test", steady_policy())
 
 
 def route_m(metres: float) -> float:
@@ -75,7 +76,7 @@ SPEEDS = st.sampled_from([1.4, 5.5]) | st.floats(0.5, 30)
     profiles=st.lists(st.tuples(VEHICLES, st.just(0.0) | SPEEDS), min_size=4, max_size=6),
 )
 def test_one_courier_and_many_couriers_get_the_same_pace(by_vehicle: dict, trusted: bool, profiles: list) -> None:
-    chosen = policy.load("plain")
+    chosen = steady_policy()
     chosen.travel.trust_stated_speeds = trusted
     del chosen.travel.vehicle_speeds[:]
     for vehicle, speed_mps in by_vehicle.items():

@@ -10,7 +10,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, duration, duration_us, timestamp_us
 from dispatcher.market import queries
@@ -20,6 +19,7 @@ from geo.positions.presence import Sightings
 from gig.v1 import pb
 from tests.support.kit import HERE, LatLng, MarketHarness, north, place_at, stop
 from tests.support.market.operations import AGREED, assign
+from tests.support.policies import steady_policy
 
 HOME = (40.72, -73.98)
 ON_THE_WAY = (40.73912, -73.98056)
@@ -29,7 +29,7 @@ class Street:
     """A market whose couriers send positions."""
 
     def __init__(self, chosen: str = "plain") -> None:
-        self.harness = MarketHarness(policy.load(chosen))
+        self.harness = MarketHarness(steady_policy(chosen))
         self._index = LiveIndex()
         self._trail = Sightings.none()
         self._couriers = JobCouriers(lambda: self.harness.market, self._index, lambda _: self._trail)

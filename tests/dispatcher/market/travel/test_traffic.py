@@ -16,6 +16,7 @@ from dispatcher.market.state.traffic import Traffic
 from geo.travel.models import scalar_great_circle_m
 from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, north
+from tests.support.policies import steady_policy
 
 TRIP = {"kind": pb.JOB_KIND_DELIVERY, "dropoff": north(3000)}
 TRIP_M = 1.2 * scalar_great_circle_m(*HERE, *north(3000))
@@ -24,7 +25,9 @@ CAR_S = TRIP_M / 5.5
 
 def drive_slowly(*factors: float, learns: bool = True) -> MarketHarness:
     """Return a market in which one car per factor has taken that many times as long as modelled."""
-    harness = MarketHarness(policy.parse(f'extends = "plain"\ntravel.learn_traffic = {str(learns).lower()}', "test"))
+    harness = MarketHarness(
+        policy.parse(f'extends = "plain"\ntravel.learn_traffic = {str(learns).lower()}', "test", steady_policy())
+    )
     for number, factor in enumerate(factors):
         harness.online(f"car-{number}", skills=[f"car-{number}"])
         harness.serve(f"job-{number}", f"car-{number}", trip_s=factor * CAR_S, skills=[f"car-{number}"], **TRIP)
@@ -113,7 +116,7 @@ def test_one_faulty_phone_cannot_move_the_factor_beyond_what_others_measure(legs
 @given(st.lists(st.integers(0, 5), max_size=4), st.lists(st.integers(0, 5), max_size=10), st.randoms())
 def test_the_factor_rises_only_after_enough_slow_legs(late: list[int], punctual: list[int], order: Random) -> None:
     traffic = Traffic()
-    min_slow_legs = policy.load("rides").travel.min_slow_legs
+    min_slow_legs = steady_policy("rides").travel.min_slow_legs
     legs = [(courier, 4.0) for courier in late] + [(courier, 1.0) for courier in punctual]
     for courier, ratio in order.sample(legs, len(legs)):
         traffic.add_leg(courier, ratio, 0, min_slow_legs)

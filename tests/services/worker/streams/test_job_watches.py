@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher import policy
 from dispatcher.core.times import SECOND, timestamp_us
 from gig.v1 import pb
 from tests.support.hand_market import HandMarket, hand_market
+from tests.support.policies import steady_policy
 from tests.support.signing import caller
 from tests.support.stream import CourierClient, place_request
 
@@ -19,7 +19,7 @@ EVERY_S = 5
 @pytest.fixture
 async def market(pool, postgres, tmp_path):
     """Serve a market with the plain policy."""
-    async with hand_market(pool, postgres, tmp_path, policy.load("plain")) as served:
+    async with hand_market(pool, postgres, tmp_path, steady_policy()) as served:
         yield served
 
 
@@ -152,7 +152,7 @@ async def test_in_a_large_market_a_car_that_nears_home_is_coarse_at_once(market,
 
 
 async def test_a_step_in_another_job_of_the_plan_is_sent_without_a_fix(pool, postgres, tmp_path) -> None:
-    async with hand_market(pool, postgres, tmp_path, policy.load("shared")) as market:
+    async with hand_market(pool, postgres, tmp_path, steady_policy("shared")) as market:
         bo = CourierClient(market.couriers, "bo")
         first = await accepted(market, bo)
         second = (await market.jobs.PlaceJob(place_request("eve", (40.755, -73.98)))).job
