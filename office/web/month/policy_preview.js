@@ -65,7 +65,9 @@ function describeWork({ couriers, fares, margin, repricedJobs = 0, completedJobs
 }
 
 /** @param {api.SampleTrip[]} trips */
-function describeSampleTrips(trips) {
+function describeSampleTrips(trips = []) {
+  if (!trips.length) return [];
+
   const caption = gettext("The travel model changes fares and pay");
   const heads = [gettext("current fare"), gettext("new fare"), gettext("current pay"), gettext("new pay")];
   const rows = trips.map(({ kind, distanceMetres, fare = {}, pay = {} }) => [
@@ -110,7 +112,7 @@ export function policyPreview() {
       element.replaceChildren(...(preview.couriers ? describeWork(preview) : []));
       if (preview.endTime && !preview.couriers) element.append(note(gettext("There are no recent jobs to reprice.")));
       if (parameters) element.append(note(gettext("Not included in the preview: {parameters}.", { parameters })));
-      if (preview.sampleTrips) element.prepend(...describeSampleTrips(preview.sampleTrips));
+      element.prepend(...describeSampleTrips(preview.sampleTrips));
       element.prepend(...(preview.warnings ?? []).map((text) => el("p", { class: "error" }, text)));
       return Boolean(preview.couriers || preview.warnings || preview.sampleTrips);
     } catch (problem) {

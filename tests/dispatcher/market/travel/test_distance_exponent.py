@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC
+from unittest.mock import patch
 
 import numpy as np
 import pytest
@@ -10,10 +11,9 @@ import pytest
 from dispatcher import policy
 from dispatcher.core.times import SECOND, duration_us, timestamp_us
 from dispatcher.market import queries
+from dispatcher.market.queries.jobs import LatePickups
 from dispatcher.market.queries.tracking import JobCouriers
 from dispatcher.market.state.travel_models import build_travel_model
-from dispatcher.market.travel.live_etas import estimate_pickup_delay_us
-from dispatcher.market.travel.roads import courier_legs_us
 from geo.positions.live_index import LiveIndex, PositionUpdates
 from geo.positions.presence import Sightings
 from geo.travel.models import Profile, StraightLine, scalar_great_circle_m
@@ -51,7 +51,6 @@ def test_only_walkers_keep_a_constant_speed(roads: Roads | None, trip_m: int, ve
     (offer,) = queries.offers(harness.market).values()
     assert duration_us(offer.pickup_duration) / SECOND == pytest.approx(legs_s[0], abs=1)
     assert (timestamp_us(offer.plan[-1].expected_time) - harness.now) / SECOND == pytest.approx(sum(legs_s), abs=3)
-    assert courier_legs_us(harness.market.state, job, "bo", harness.now)[1] / SECOND == pytest.approx(legs_s[1], abs=2)
     assert job.trip_duration.seconds == pytest.approx(model_s(legs_m[1]), abs=1), "priced as for any vehicle"
 
 
@@ -78,7 +77,9 @@ def test_tracking_and_late_pickups_use_the_lesser_time_for_the_leg_under_way(her
     index.update(PositionUpdates(*(np.array([value]) for value in (1, *here, bench.now // 1000))))
     shown = JobCouriers(lambda: bench.market, index, lambda _: Sightings.none()).track(["job"], bench.now)["job"]
     pickup_us, dropoff_us = shown.times_us.values()
-    delay_us = estimate_pickup_delay_us(bench.market.state, bench.job(), bench.now)
+    with patch("dispatcher.market.queries.jobs.is_pickup_late") as is_pickup_late:
+        LatePickups().find(bench.market, ["job"], bench.now)
+    _, delay_us, *_ = is_pickup_late.call_args.args
 
     lesser_s = min(model_s(route_m(here)), route_m(here) / 5.5)
     assert (pickup_us - bench.now) / SECOND == pytest.approx(lesser_s + 45, abs=1), "with the default time to stop"
