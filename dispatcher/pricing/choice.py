@@ -138,7 +138,7 @@ def build_usual_job(kind: pb.JobKind.ValueType, policy: pb.Policy) -> pb.Job:
     return job
 
 
-def find_usual_rates(policy: pb.Policy) -> dict[int, tuple[Rates, Rates]]:
+def find_usual_rates(policy: pb.Policy) -> dict[pb.JobKind.ValueType, tuple[Rates, Rates]]:
     """Return the fare and pay rates of the tariffs that have no conditions, by job kind."""
     rates = {fare.kind: find_rates(build_usual_job(fare.kind, policy), policy) for fare in policy.fares}
     return {kind: pair for kind, pair in rates.items() if pair is not None}

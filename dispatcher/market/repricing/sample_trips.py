@@ -8,7 +8,8 @@ from dispatcher.core.times import SECOND
 from dispatcher.market.engine.market import Market
 from dispatcher.market.state.travel_models import build_travel_model
 from dispatcher.policy.defaults import get_policy_time_zone
-from dispatcher.pricing.tariffs import fill_price, find_tariff, to_rates
+from dispatcher.pricing.choice import find_usual_rates
+from dispatcher.pricing.tariffs import compute_trip_price
 from geo.travel.models import EARTH_RADIUS_M
 from gig.v1 import pb
 
@@ -27,7 +28,7 @@ def compare_sample_trips(market: Market, proposed: pb.Policy) -> list[pb.SampleT
         return []
 
     trips = []
-    for kind in sorted({fare.kind for fare in current.fares} & {fare.kind for fare in proposed.fares}):
+    for kind in sorted(find_usual_rates(current).keys() & find_usual_rates(proposed).keys()):
         for straight_m in DISTANCES_M:
             before, after = (_price_trip(policy, kind, straight_m, market.time_us) for policy in (current, proposed))
             fare, pay = (pb.RepricedAmount(before=old, after=new) for old, new in zip(before, after, strict=True))
@@ -40,6 +41,4 @@ def _price_trip(policy: pb.Policy, kind: pb.JobKind.ValueType, straight_m: int, 
     travel = build_travel_model(policy, get_policy_time_zone(policy))
     metres, seconds = travel.leg(0.0, 0.0, degrees(straight_m / EARTH_RADIUS_M), 0.0, at_us / SECOND)
 
-    tariffs = filter(None, (find_tariff(kind, policy.fares), find_tariff(kind, policy.pays)))
-    rates = (to_rates(tariff, policy.currency_code) for tariff in tariffs)
-    return [fill_price(pb.Price(), rate, round(metres), ceil(seconds)) for rate in rates]
+    return [compute_trip_price(rates, metres, ceil(seconds)) for rates in find_usual_rates(policy)[kind]]

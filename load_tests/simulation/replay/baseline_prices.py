@@ -6,7 +6,7 @@ import numpy as np
 
 from dispatcher import policy as policies
 from dispatcher.core.times import SECOND
-from dispatcher.pricing.tariffs import Rates, fill_price, to_rates
+from dispatcher.pricing.tariffs import Rates, compute_trip_price, to_rates
 from gig.v1 import pb
 from load_tests.simulation.behaviour.settings import Behaviour, Usual
 from load_tests.simulation.replay.day import KINDS, Day
@@ -32,12 +32,6 @@ def check_currency(trace: Trace, behaviour: Behaviour, currency: str) -> None:
             f"but the policy's fares are in {currency}. "
             f"Use a policy in {baseline}, or set [usual] in a behaviour file: see `gig behaviour show reactions`"
         )
-
-
-def compute_trip_price(rates: Rates, metres: float, seconds: float) -> int:
-    """Return the price of a trip in minor units."""
-    price = fill_price(pb.Price(), rates, round(metres), round(seconds))
-    return rates.share.of(price) if rates.share else price
 
 
 class BaselinePrices:

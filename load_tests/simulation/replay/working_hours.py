@@ -22,13 +22,14 @@ from dispatcher.market import Market, queries
 from dispatcher.policy.defaults import get_policy_time_zone
 from dispatcher.pricing import floors
 from dispatcher.pricing.choice import find_usual_rates
+from dispatcher.pricing.tariffs import compute_trip_price
 from geo.units import Floats
 from gig.v1 import pb
 from load_tests.random_streams import RngStream, draw
 from load_tests.simulation.behaviour.protocol import Choice, Work
 from load_tests.simulation.behaviour.settings import Supply
 from load_tests.simulation.engine import Action, Priority
-from load_tests.simulation.replay.baseline_prices import PAY, BaselinePrices, compute_trip_price
+from load_tests.simulation.replay.baseline_prices import PAY, BaselinePrices
 from load_tests.simulation.replay.idle_time import SimulatedCourier
 from load_tests.simulation.replay.scenario import Scenario
 

@@ -32,6 +32,7 @@ const SENTENCES = [
 const SUMMARIES = [
   [gettext("You can’t go online, because a document is missing or has expired. Call an operator."), "NOT_ADMITTED"],
   [gettext("Your account is restricted or closed. See My work for details."), "ACCOUNT_RESTRICTED", "ACCOUNT_ENDED"],
+  [gettext("An operator must approve this skill before you can use it."), "SKILL_NOT_GRANTED"],
   [gettext("It’s too early for that."), "TOO_EARLY"],
   [
     gettext("This address can’t be used. Check it, or choose another."),

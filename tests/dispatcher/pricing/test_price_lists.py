@@ -60,6 +60,10 @@ def set_terms(harness, **terms):
     harness.do(Command(pb.SetClientTariffRequest(client_id="ann", **BY, **terms)))
 
 
+def zone_around(point, **properties):
+    return square(point[1] - 0.002, point[0] - 0.002, 0.004, **properties)
+
+
 def share_of(fare):
     return pytest.approx(0.8 * (fare - 180) / 1.08875, abs=2)
 
@@ -126,7 +130,7 @@ def test_a_skill_with_a_price_must_be_granted() -> None:
 
 
 def test_a_price_zone_is_not_a_service_area() -> None:
-    zones = collection(square("airport", north(5000), 300, rule="price"))
+    zones = collection(zone_around(north(5000), name="airport", rule="price"))
     harness = MarketHarness(
         price_list(fares=[STANDARD | {"extras": [{"to_zone": "airport", "amount": 70, "flat": True}]}]), zones
     )
@@ -161,7 +165,7 @@ def test_the_notice_gives_the_share_and_the_fares_that_it_is_of() -> None:
 
 def drive(*, terms, persons, metres, wait_s, longer_m, surge, meter):
     """Complete a ride, with a wait at the pickup and perhaps a new drop-off and a taximeter amount."""
-    zones = collection(square("busy", HERE, 300, rule="surge_override", multiplier=surge)) if surge > 1 else ""
+    zones = collection(zone_around(HERE, name="busy", rule="surge_override", multiplier=surge)) if surge > 1 else ""
     harness = PhoneBench(price_list(payments={"taximeter": bool(meter)}), zones)
     harness.online(vehicle_type=pb.VEHICLE_TYPE_VAN)
     if terms:

@@ -151,7 +151,7 @@ def test_the_notice_says_when_each_pay_applies() -> None:
 @pytest.mark.parametrize(
     ("fares", "error"),
     [
-        ([NIGHT], r"fares\[0\]: has hours or days: follow it with a fallback"),
+        ([NIGHT], r"fares\[0\]: has conditions: follow it with a fallback"),
         ([RIDE, NIGHT], r"fares\[1\].kind: matches fares\[0\], which always applies"),
         ([NIGHT, NIGHT, RIDE], r"fares\[1\]: must not have the same kind, name"),
         ([NIGHT | {"name": ""}, RIDE], r"fares\[0\].name: is required"),
