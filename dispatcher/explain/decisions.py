@@ -363,7 +363,7 @@ def _explain_flag(decision: pb.Decision, _key: DecisionKey, body: pb.ProgressFla
             (".elapsed", duration_us(fact.elapsed) / SECOND, "s"),
             (".most", fact.most_metres, "m"),
         ):
-            if value:  # each check uses only some of these
+            if value or fact.check == pb.PLAUSIBILITY_CHECK_SPEED:  # the other checks use only some of these
                 _add_input(decision, name + suffix, value, unit)
         if fact.HasField("confirmed_metres"):
             _add_input(decision, f"{name}.confirmed", fact.confirmed_metres, "m")

@@ -176,7 +176,10 @@ def _describe_extras(tariff: pb.Tariff, currency: str, language: Language) -> It
 
     for message, amounts in (
         (N_("These extras are added (only the first that fits of each name or type): {amounts}."), extras),
-        (N_("These fees are added, and are not shared with the courier: {amounts}."), fees),
+        (
+            N_("These fees are added, but not shared with the courier (the first that fits of each name): {amounts}."),
+            fees,
+        ),
         (N_("These flat rates apply instead of the base, distance, time and minimum rates: {amounts}."), flat_prices),
     ):
         if amounts:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dispatcher.explain.sentences import format_stars, join_sentences, quote
 from dispatcher.languages import ENGLISH, N_, Language
 from dispatcher.languages.quantities import format_amount
+from dispatcher.market.shared.plausibility import describe_flag
 from gig.v1 import pb
 
 UPHELD = pb.REVIEW_OUTCOME_UPHELD
@@ -78,6 +79,13 @@ def explain_review(review: pb.Review, language: Language = ENGLISH) -> str:
         )
         compensation = language.gettext("You were awarded {amount} in compensation.", amount=amount)
     return join_sentences(effect, compensation, language.gettext(reply, answer=quote(review.answer, language)))
+
+
+def describe_as_decided(decision: pb.Decision, language: Language) -> None:
+    """Reword a flag whose first review is over, so that it no longer promises one. Other decisions stay as they are."""
+    if decision.HasField("flag"):
+        decision.sentence = decision.headline = describe_flag(decision.flag, language, is_decided=True)
+        decision.explanation = ""
 
 
 def _choose_effect_message(review: pb.Review) -> str:

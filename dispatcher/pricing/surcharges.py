@@ -106,7 +106,9 @@ def build_surcharge_lines(
 
         lines[group] = line if line.minor_units or row.flat or row.basis_points else None
         has_flat_price |= row.flat
-    return [line for line in lines.values() if line is not None]
+
+    # Fees come last, so that no part of a fee reaches the courier through a percentage.
+    return sorted((line for line in lines.values() if line is not None), key=lambda line: line.kind == tariffs.FEE)
 
 
 def get_group(row: pb.Extra) -> str | int:

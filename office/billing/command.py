@@ -256,7 +256,7 @@ def _print_periods(
     has_paid_at_once = any(period.amounts.paid_at_once for period in periods)
 
     title = f"{month.month}: {_TITLES[account]}"
-    headers = ["jobs", "total", "tax in it" if is_client else "held", "open"]
+    headers = ["jobs", "total", "tax on all fares" if is_client else "held", "open"]
     if has_paid_at_once:
         headers.insert(1, "paid at once")
     number_columns = (Column(header, justify="right", no_wrap=True) for header in headers)

@@ -261,7 +261,7 @@ def describe_consequence(flag: pb.ProgressFlag, language: Language = ENGLISH) ->
         return language.gettext("A reviewer will check this and decide whether you get the money.")
     if _is_interrupted(flag):
         return language.gettext("A reviewer will check this and decide on your pay.")
-    return language.gettext("A reviewer will check this. Until then, your report stands and your pay stays the same.")
+    return language.gettext("A reviewer will check this. Your report stands, and this check doesn't change your pay.")
 
 
 def _describe_fact(fact: pb.ImplausibleFact, language: Language) -> str:

@@ -57,10 +57,16 @@ function row(review) {
       review.reviewId,
       el("strong", {}, titleOf(review)),
       el("span", { class: isLate(review) ? "error" : "quiet" }, facts),
-      el("span", {}, review.statement),
+      el("span", {}, statementOf(review)),
     ),
   );
 }
+
+/**
+ * Return a review's text, marking the statements that follow its first paragraph.
+ * @param {api.Review} review
+ */
+const statementOf = ({ statement = "" }) => statement.replace("\n\n", `\n\n${gettext("Statement")}: `);
 
 async function load() {
   try {
@@ -117,7 +123,7 @@ const historyOf = (closed) =>
   table(
     gettext("Earlier reviews of this person"),
     [gettext("time"), gettext("Statement"), gettext("Result"), gettext("Answer")],
-    closed.map(({ review, sentence }) => [when(review.decideTime), review.statement, sentence, review.answer]),
+    closed.map(({ review, sentence }) => [when(review.decideTime), statementOf(review), sentence, review.answer]),
   );
 
 const putBack = (reviewId) =>
@@ -127,8 +133,8 @@ const putBack = (reviewId) =>
 function evidenceOf({ review, decision, closedReviews }) {
   const parts = [
     ...ratingOf(review),
-    heldOf(gettext("Pay under review"), review.heldPay),
-    heldOf(gettext("Charges under review"), review.heldCharges),
+    heldOf(gettext("Pay under review (only the withheld part of each item)"), review.heldPay),
+    heldOf(gettext("Charges under review (only the withheld part of each item)"), review.heldCharges),
     ...(decision ? explained(decision) : []),
     historyOf(closedReviews),
   ].filter(Boolean);
@@ -163,7 +169,7 @@ export async function showReview(target) {
         reviewId: review.reviewId,
       });
       claim.remove();
-      statement.textContent = claimed.review.statement;
+      statement.textContent = statementOf(claimed.review);
       problemLine.remove();
       box.append(evidenceOf(claimed), decisionForm(claimed));
       box.querySelector("form select").focus();
@@ -182,7 +188,7 @@ export async function showReview(target) {
     }
   };
   const claim = button(gettext("Claim and view evidence"), showEvidence);
-  const statement = el("blockquote", {}, review.statement);
+  const statement = el("blockquote", {}, statementOf(review));
   box.append(
     el(
       "p",

@@ -249,7 +249,7 @@ export class ClassChoice {
    */
   show(fares, kind, order) {
     const keyOf = (vehicleTypes = [], skills = []) => JSON.stringify({ vehicleTypes, skills });
-    const labels = new Map([[keyOf(), gettext("Standard")]]);
+    const labels = new Map([[keyOf(), gettext("Standard, or larger if the load needs it")]]);
     // Of the tariffs for one class, the last is the most general, such as "van" after "van at night".
     for (const { name, vehicleTypes, skill } of fares.filter((fare) => fare.kind === kind))
       if (vehicleTypes || skill) labels.set(keyOf(vehicleTypes, skill ? [skill] : []), name);

@@ -647,8 +647,11 @@ class OrderForm {
     ];
     const price = moneyOf(quote.fare.total);
     this.lines.textContent = (quote.fare.lines ?? [])
-      .map(({ rule, minorUnits }) => `${money(minorUnits, market.currency)} (${rule})`)
-      .join(" + ");
+      .map(({ rule, minorUnits }, index) => {
+        const sign = index && !(Number(minorUnits) < 0) ? "+ " : "";
+        return `${sign}${money(minorUnits, market.currency)} (${rule})`;
+      })
+      .join(" ");
     this.#priced = `${price} ${quote.notes ?? ""}`;
     this.price.replaceChildren(
       el("strong", {}, price),

@@ -11,7 +11,7 @@ from dispatcher.core.errors import NotFound, NotYours
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import timestamp_us
 from dispatcher.explain.decisions import explain
-from dispatcher.explain.reviews import describe_option, describe_outcome
+from dispatcher.explain.reviews import describe_as_decided, describe_option, describe_outcome
 from dispatcher.languages import Language
 from dispatcher.languages.reasons import write_sentences
 from dispatcher.log import lookups
@@ -82,6 +82,8 @@ async def fetch_evidence(runtime: MarketRuntime, review: pb.Review, language: La
     if found is not None:
         policy = queries.policy(runtime.market)
         response.decision.CopyFrom(explain(found.event, found.decision_id, review.subject_id, policy, language))
+        if review.kind == pb.REVIEW_KIND_CONTEST:
+            describe_as_decided(response.decision, language)
     return response
 
 

@@ -109,6 +109,12 @@ def test_a_bill_names_its_extras_and_shows_each_rate() -> None:
     ]
 
 
+@given(st.permutations(EXTRAS))
+def test_a_percentage_never_applies_to_a_fee(extras) -> None:
+    job = MarketHarness(price_list(fares=[STANDARD | {"extras": extras}])).place(dropoff=north(3000))
+    assert (job.fare.total.minor_units, job.pay.total.minor_units) == (1200 + 180, share_of(1380))
+
+
 def test_an_edit_chooses_the_class_again_but_keeps_the_hour() -> None:
     harness = MarketHarness(price_list(fares=[FARES[1], STANDARD | {"extras": [EXTRAS[0] | {"from_hour": "22:15"}]}]))
     harness.place(dropoff=north(5000))
@@ -156,7 +162,7 @@ def test_an_unclear_price_list_is_rejected(tables, text) -> None:
 
 def test_the_notice_gives_the_share_and_the_fares_that_it_is_of() -> None:
     notice = " ".join(build_short_notice(price_list()))
-    for text in ("80 % of the list fare", "8.875 % tax", "the skill “premium”", "not shared with the courier: $1.80"):
+    for text in ("80 % of the list fare", "8.875 % tax", "the skill “premium”", "of each name): $1.80"):
         assert text in notice
 
 

@@ -82,9 +82,10 @@ def earned(amounts: pb.MonthAmounts) -> int:
 
 
 async def settled_periods(coop: Coop) -> set[tuple[Any, ...]]:
-    """Return the settled periods of all months, without the ids that an erasure changes."""
+    """Return the settled periods of all months, without the ids that an erasure changes or what awaits a review."""
+    names = [name for name in AMOUNTS if name != "held"]
     return {
-        (month, one.settle_sequence, one.account, one.jobs, one.amounts.SerializeToString())
+        (month, one.settle_sequence, one.account, one.jobs, *(getattr(one.amounts, name) for name in names))
         for month in MONTHS
         for one in (await coop.olu.month(month)).periods
         if one.settle_sequence

@@ -11,6 +11,7 @@ import pytest
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.messages import copy_message
+from dispatcher.core.price_lists import read_prices
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.notice import find_changed_sentences
 from gig.v1 import pb
@@ -44,11 +45,13 @@ def rows_of(blocks: list[Block], column: str) -> list[Any]:
 
 
 @cache
-def with_surcharges() -> Report:
+def with_surcharges() -> tuple[pb.Policy, Report]:
     chosen = policy.load("delivery")
     extras = {"zone_prices": [{"amount": 5}], "distance_bands": [{"amount": 5}], "urgent_within": {"seconds": 60}}
-    chosen.pays[0].MergeFrom(pb.Tariff(per_parcel=5, per_kg=5, urgent=5, **extras))
-    return report(MarketHarness(chosen).log, ReportKind.NOTICE)
+    for tariff in (chosen.fares[0], chosen.pays[0]):
+        tariff.extras.add(name="passengers", amount=5, per=pb.EXTRA_UNIT_PERSON)
+        tariff.MergeFrom(pb.Tariff(per_parcel=5, per_kg=5, urgent=5, **extras))
+    return chosen, report(MarketHarness(copy_message(chosen)).log, ReportKind.NOTICE)
 
 
 def two_values(path: FieldPath) -> list[Any]:
@@ -63,12 +66,14 @@ def two_values(path: FieldPath) -> list[Any]:
 @pytest.mark.parametrize("path", PATHS, ids=lambda path: path.name)
 @pytest.mark.sampled
 def test_each_parameter_of_the_contract_changes_the_notice(path: FieldPath) -> None:
-    base = with_surcharges()
+    written, base = with_surcharges()
     policies = []
     notices = []
     for value in two_values(path):
-        policies.append(chosen := copy_message(base.evidence.policy))
+        is_tariff = path.fields[0].name in ("fares", "pays")
+        chosen = copy_message(written if is_tariff else base.evidence.policy)
         path.set(chosen, [value] if path.last.is_repeated else value)
+        policies.append(chosen := read_prices(chosen))
         evidence = replace(base.evidence, stretches=[replace(base.evidence.stretches[-1], policy=chosen)])
         notices.append(blocks_of(replace(base, evidence=evidence)))
     assert notices[0] != notices[1]

@@ -57,7 +57,7 @@ def test_the_client_pays_up_to_the_last_served_stop(by: str, steps: list[str], l
     job = harness.job()
     way = sum(record.distance_metres + record.duration.seconds for record in job.stops[1 : legs + 1])
     assert job.money.fare_minor_units == 200 + way + 60 + 150 < job.fare.total.minor_units
-    assert job.money.tax_minor_units == journal.compute_included_tax(job.money.fare_minor_units, 1000)
+    assert job.money.tax_minor_units == journal.compute_included_tax(job.money.fare_minor_units, 100_000)
     assert job.money.pay_minor_units == job.pay.total.minor_units
     assert check_ledger(harness.log)[1] == []
 

@@ -248,7 +248,7 @@ def test_everybody_concerned_gets_an_explanation_and_no_courier_learns_of_anothe
     assert found == {
         "bo": "An operator gave job job to another courier. Reason: the client is ill",
         "ann": "An operator gave job job to another courier. Reason: the client is ill",
-        "di": "An operator chose the courier for job job. The operator noted how you agreed: on the phone at 9:12. "
+        "di": "An operator chose the courier for job job. The operator noted how you agreed: “on the phone at 9:12”. "
         "Reason: the client is ill",
     }
 

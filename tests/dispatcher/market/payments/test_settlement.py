@@ -21,6 +21,7 @@ from gig.v1 import pb
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, UPHELD, contest, decide, decision_of
 from tests.support.kit import HERE, THERE, LatLng, intervention, north, place_at, stop
 from tests.support.phones import PhoneBench, between
+from tests.support.policies import steady_policy
 
 # 5.6 km and 1.1 km from HERE.
 FAR = (40.80, -73.98)
@@ -32,7 +33,7 @@ DELIVERY = pb.JOB_KIND_DELIVERY
 
 
 def accepted(preset: str = "plain", at: LatLng = HERE, **more: object) -> PhoneBench:
-    harness = PhoneBench(policy.load(preset))
+    harness = PhoneBench(steady_policy(preset))
     harness.online(at=at)
     harness.accept(**{"dropoff": FAR, **more})
     return harness
@@ -465,7 +466,7 @@ def test_each_held_pay_has_its_own_review_in_which_the_courier_is_heard() -> Non
         "A reviewer will check this and decide whether you get the money."
     )
     harness.do(Command(commands.ContestDecision(decision=flag, person_id="bo", statement="flat tyre")))
-    assert first.statement.endswith("“overturned” releases the money, and “upheld” refuses it.\n\nflat tyre")
+    assert first.statement.endswith("Pay on hold: $5.77.\n\nflat tyre")
     assert second.job_id == "second"
     harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     with pytest.raises(WrongState, match="a review of this account is open"):

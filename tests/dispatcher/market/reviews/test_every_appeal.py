@@ -114,7 +114,7 @@ def position(harness, person_id):
 
 def check_description(sentence, before, after):
     """Compare what happened with what the sentence says, ignoring the server's own record of the effect."""
-    paid = re.match(r"Pay the \$(\d+)\.(\d\d)", sentence)
+    paid = re.search(r"^Pay the \$(\d+)\.(\d\d)", sentence)
     assert after.money - before.money == (int(paid[1] + paid[2]) if paid else 0), sentence
 
     scores = re.search(r"([\d.]+) becomes ([\d.]+)", sentence)
