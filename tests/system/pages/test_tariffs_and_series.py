@@ -91,7 +91,6 @@ async def test_the_desk_adds_a_class_and_a_share_that_orders_then_use(window: Pa
     await editor.get_by_label("van", exact=True).check()
     await editor.get_by_label("Per job").fill("100")
     await check_accessible(window)
-    await window.screenshot(path="/tmp/h/editor.png")
     await press(window, "Save")
     await expect(window.locator("#policy-rules")).to_contain_text("The “premium van” tariff applies")
 
