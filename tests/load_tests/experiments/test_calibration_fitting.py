@@ -18,6 +18,7 @@ from typer.testing import CliRunner
 from dispatcher import policy as policies
 from dispatcher.core.times import HOUR_US
 from geo.travel.models import great_circle_m
+from gig.v1 import pb
 from load_tests.experiments.calibration_fitting import (
     adapt_behaviour,
     choose_rates,
@@ -38,6 +39,7 @@ from load_tests.traces.schema import REQUESTS, SHIFTS
 from load_tests.traces.source import CIRCUITY
 from services.cli.main import app
 from tests.support.days import write_day
+from tests.support.kit import MarketHarness
 
 NO_WAITS = np.empty(0)
 
@@ -214,6 +216,37 @@ def test_a_calibrated_behaviour_suits_a_load_test_and_is_used_to_the_fitted_pric
 
     check_playable(behaviour)
     assert behaviour.usual.fare.per_km == policy.fares[0].per_km == pytest.approx(600, rel=0.05)
+
+
+def fit_price_list(folder: Path, day: Trace, pay: str) -> pb.Policy:
+    """Fit a policy with 25 % tax, whose fare is $2 a kilometre in a distance band and a $5 fee."""
+    fare = 'distance_bands = [{ per_km = 200 }], extras = [{ name = "booking", amount = 500, fee = true }]'
+    rows = f'fares = [{{ kind = "JOB_KIND_RIDE", {fare} }}]\npays = [{{ kind = "JOB_KIND_RIDE", {pay} }}]'
+    (folder / "own.toml").write_text(f'extends = "plain"\ntax_basis_points = 2500\n{rows}')
+    return policies.parse(fit_policy(str(folder / "own.toml"), [day], None, NO_WAITS)[0], "fitted")
+
+
+def test_fitted_rates_replace_extras_and_distance_bands(tmp_path: Path) -> None:
+    job = MarketHarness(fit_price_list(tmp_path, rides(1), "per_km = 100")).place()
+    fare = 200 + 0.3 * job.trip_distance_metres
+    assert [job.fare.total.minor_units, job.pay.total.minor_units] == pytest.approx([fare, fare / 2], rel=0.05)
+
+
+def test_without_recorded_pay_a_share_stays_and_couriers_are_used_to_it(tmp_path: Path) -> None:
+    policy = fit_price_list(tmp_path, rides(1), "fare_share_basis_points = 7500")
+    behaviour, _ = adapt_behaviour(settings.load("taxi"), policy, rides(1))
+
+    assert policy.pays[0].fare_share_basis_points == 7500
+    assert behaviour.usual.pay.per_km == pytest.approx(0.75 * 300 / 1.25, rel=0.05)
+
+
+def test_recorded_pay_replaces_a_share_with_rates(tmp_path: Path) -> None:
+    day = rides(1)
+    table = pl.DataFrame(day.requests).with_columns(recorded_pay_minor=pl.col("recorded_fare_minor") // 2)
+    day = replace(day, requests=table.to_arrow().cast(REQUESTS))
+
+    (pay,) = fit_price_list(tmp_path, day, "fare_share_basis_points = 7500").pays
+    assert (pay.fare_share_basis_points, pay.per_km) == (0, pytest.approx(150, rel=0.05))
 
 
 def test_without_recorded_fares_the_policy_stays() -> None:
