@@ -8,8 +8,9 @@ from dataclasses import replace
 from dispatcher.core import commands
 from dispatcher.core.formatting import format_choice
 from dispatcher.core.ids import keyed_hash, pack
+from dispatcher.core.messages import copy_message
 from dispatcher.core.redaction import iter_person_ids
-from dispatcher.core.times import duration_us, timestamp
+from dispatcher.core.times import duration_us, timestamp, timestamp_us
 from dispatcher.languages import N_
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
@@ -129,8 +130,19 @@ def build_contest(
         if review.kind == pb.REVIEW_KIND_CONTEST or is_replaced:
             command = replace(command, contested_before=True)
         elif review.outcome == pb.REVIEW_OUTCOME_UPHELD:
-            command = replace(command, upheld=review)
+            command = replace(command, upheld=review, decision=_restart_contest_period(decision, review))
     return command
+
+
+def _restart_contest_period(decision: pb.Decision, review: pb.Review) -> pb.Decision:
+    """Count the period for contesting a hold, flag or report from its review, so that a slow one cannot use it up."""
+    if review.kind == pb.REVIEW_KIND_STANDING or not decision.HasField("contest_by_time"):
+        return decision
+
+    period_us = timestamp_us(decision.contest_by_time) - timestamp_us(decision.time)
+    restarted = copy_message(decision)
+    restarted.contest_by_time.CopyFrom(timestamp(timestamp_us(review.decide_time) + period_us))
+    return restarted
 
 
 def open_review(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from contextlib import nullcontext
 from typing import NamedTuple
 
 import pytest
@@ -195,3 +196,16 @@ def test_a_reinstated_rating_does_not_bring_an_appellant_under_a_standing_rule()
     decide(harness, contest(harness, decision_of(harness, excluded.decision_id)), outcome=pb.REVIEW_OUTCOME_OVERTURNED)
     harness.wait(0)
     assert level(harness) == pb.STANDING_LEVEL_GOOD
+
+
+@pytest.mark.parametrize(("days", "can_appeal"), [(179, True), (181, False)])
+def test_the_period_for_appealing_a_denied_payment_starts_with_the_denial(days, can_appeal) -> None:
+    harness = ended_early()
+    hold = next(review for review in harness.reviews() if review.held_pay)
+    harness.wait(30 * 86_400)
+    events = decide(harness, hold.review_id, past=harness.read_past())
+    denial = next(event.review_decided.review for event in events if event.HasField("review_decided"))
+
+    harness.wait(days * 86_400)
+    with nullcontext() if can_appeal else pytest.raises(WrongState, match="period for contesting"):
+        harness.do(Command(build_contest(decision_of(harness, hold.decision_id), [denial], "bo", "unfair")))
