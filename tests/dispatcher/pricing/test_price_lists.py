@@ -221,6 +221,12 @@ def test_pay_is_the_share_of_the_list_fare_whatever_the_client_s_terms(ride, dis
     assert own_tariff.balances()[0] == pytest.approx(pay, abs=1)
 
 
+def test_a_client_s_higher_waiting_rate_does_not_lower_the_share_of_a_taximeter_amount() -> None:
+    terms = {"fares": [RIDE | {"base": 1000, "waiting_per_minute": 200}]}
+    harness = drive(terms=terms, persons=1, metres=2500, wait_s=200, longer_m=0, surge=1, meter=1500)
+    assert harness.balances() == (share_of(1500), 1500)
+
+
 def test_an_agreed_price_replaces_the_discount_and_is_shared() -> None:
     harness = MarketHarness(price_list())
     set_terms(harness, discount_basis_points=5000, fares=[RIDE | {"base": 300}])
