@@ -15,6 +15,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, PolicyError
 from dispatcher.core.price_lists import read_prices
 from dispatcher.explain.notice import build_short_notice
+from dispatcher.explain.sentences import FARE, explain_price
 from dispatcher.languages.reasons import format_record_reason
 from dispatcher.market import Market, queries
 from dispatcher.policy.merging import write_changes
@@ -225,6 +226,12 @@ def test_a_client_s_higher_waiting_rate_does_not_lower_the_share_of_a_taximeter_
     terms = {"fares": [RIDE | {"base": 1000, "waiting_per_minute": 200}]}
     harness = drive(terms=terms, persons=1, metres=2500, wait_s=200, longer_m=0, surge=1, meter=1500)
     assert harness.balances() == (share_of(1500), 1500)
+
+
+def test_an_explanation_subtracts_a_discount() -> None:
+    harness = MarketHarness(price_list(fares=[RIDE | {"base": 1000}]))
+    set_terms(harness, discount_basis_points=1000)
+    assert "$9.00: $10.00 base − $1.00 discount" in explain_price(FARE, harness.place().fare, 1)
 
 
 def test_an_agreed_price_replaces_the_discount_and_is_shared() -> None:
