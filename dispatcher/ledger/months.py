@@ -72,6 +72,8 @@ def compute_month_amounts(postings: pb.Postings) -> dict[tuple[str, pb.Account.V
         amounts[_AMOUNT_OF_LINE.get(posting.line, "work")] += amount
         if not postings.on_account and posting.line not in accounts.TRANSFERS:
             amounts["paid_at_once"] -= amount
+        if posting.held and posting.account != CLIENT:
+            amounts["held"] -= amount
 
     for (_, account), amounts in amounts_by_account.items():
         amounts["total"] = sum(amounts[name] for name in _TOTAL)
