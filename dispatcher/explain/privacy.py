@@ -231,10 +231,16 @@ def _hide_details_of_offer(job: pb.Job) -> None:
 
 
 def expand_state_filter(states: Collection[pb.JobState.ValueType]) -> list[pb.JobState.ValueType]:
-    """Expand a client's or vendor's state filter so that QUEUED and OFFERED are treated as a single state."""
+    """Return the stored states of the jobs that may pass a client's or vendor's filter; see ``passes_state_filter``."""
     if QUEUED in states or OFFERED in states:
         return [*states, QUEUED, OFFERED]
-    return list(states)
+    return [*states, OFFERED] if pb.JOB_STATE_SCHEDULED in states else list(states)
+
+
+def passes_state_filter(job: pb.Job, states: Collection[pb.JobState.ValueType]) -> bool:
+    """Return whether a job is in one of the states as a client sees it, so that a filter cannot reveal an offer."""
+    state = get_state_without_offer(job)
+    return not states or state in states or (state == QUEUED and OFFERED in states)
 
 
 def round_to_minute(time: Timestamp) -> Timestamp:
