@@ -51,7 +51,8 @@ async def test_page_and_terminal_show_the_same_number_for_every_currency(demo: D
 
 
 async def test_an_error_on_a_page_has_no_path_of_a_field_and_no_minor_units(demo: DemoServer, seen: Seen) -> None:
-    await seen.page.goto(f"{demo.url}/me")
+    await seen.page.goto(f"{demo.url}/me#token={demo.process.wallet.token('client', 'ann')}")
+    await expect(seen.page.locator("#my-decisions")).to_be_visible()
     shown = await seen.page.evaluate(
         """async () => {
           const { ask, loadMarket } = await import("/assets/shared/calls.js");

@@ -42,6 +42,6 @@ async def test_a_reviewers_words_are_a_quotation_and_all_around_them_is_translat
         await page.goto(f"{desk.url}/me#token={wallet.token('courier', me)}")
         await page.locator("#my-decisions > summary").click()
         await expect(page.locator("#standing q")).to_have_text(written)
-        await page.locator("#decisions button", has_text=written).click()
+        await page.locator("#decisions button", has_text=written).first.click()
         await expect(page.get_by_role("dialog")).to_contain_text(rule, ignore_case=True)
         assert await english_texts(page) == []

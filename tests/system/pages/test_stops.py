@@ -177,7 +177,7 @@ async def test_a_courier_delivers_after_all_without_a_network(trip, knows_return
     await choose_on_phone(phone.page, "Retry delivery", "")
     await dialog.get_by_label("Signer’s name").fill("Marta Vila")
     await phone.tap(dialog.get_by_role("button", name="I have $12.50"))
-    await expect(phone.page.get_by_text("Waiting for offers")).to_be_visible()
+    await expect(phone.page.get_by_text("Waiting for a connection")).to_be_visible()
     await phone.regain_network()
     done = await trip.result()
     assert (done.outcome, done.fare.total) == (DELIVERED, trip.job.fare.total)

@@ -51,7 +51,7 @@ async def test_a_courier_who_agreed_on_the_phone_gets_the_job_in_the_app(
     assigned = await intervene(operations, "ASSIGN_JOB", job_id, assignment=agreed(bo.courier_id))
     assert assigned.job.state == pb.JOB_STATE_ASSIGNED
     received = await bo.until(lambda message: message.HasField("courier") and job_id in message.courier.job_ids)
-    assert any("The operator noted how you agreed: on the phone" in message.notice.text for message in received)
+    assert any("The operator noted how you agreed: “on the phone" in message.notice.text for message in received)
 
 
 async def test_a_courier_gets_the_corrected_place_at_once(jobs, connect, name, island) -> None:

@@ -39,8 +39,6 @@ async def test_every_decision_about_me_is_listed_and_explained(
             # The explanation shows the review by a human.
             assert explained.review.kind == pb.REVIEW_KIND_PROGRESS
             assert explained.review_sentence == "This is waiting for a reviewer."
-            explained.ClearField("review")
-            explained.ClearField("review_sentence")
         is_flag = explained.kind == pb.DECISION_KIND_FLAG
         assert explained.recourse == (pb.RECOURSE_STATEMENT if is_flag else pb.RECOURSE_APPEAL)
         explained.ClearField("recourse")
