@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Container, Sequence
 from datetime import datetime, tzinfo
 from math import inf
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from dispatcher.core.price_lists import is_in_hours, is_timed
 from dispatcher.core.reasons import Value, build_reason, nest_reason, to_money_value
@@ -13,8 +13,10 @@ from dispatcher.core.stops import DROPOFF, FIRST, LAST, get_dropoff, get_route, 
 from dispatcher.core.times import SECOND, duration_us, timestamp_us
 from dispatcher.pricing import tariffs
 from dispatcher.pricing.tariffs import NO_SURCHARGES, Rates, Surcharges, get_full_line, name_tariff
-from geo.zones.zone_set import ZoneSet
 from gig.v1 import pb
+
+if TYPE_CHECKING:  # Shapely is slow to import, and explaining a price list does not need it
+    from geo.zones.zone_set import ZoneSet
 
 # The line kind and the reason code for each unit.
 _UNITS = {

@@ -32,7 +32,7 @@ STRIDE = 610
 def cut_pay(policy: pb.Policy) -> None:
     """Lower every pay rate in a policy."""
     for tariff in policy.pays:
-        for rate in ("base", "per_km", "per_minute", "minimum"):
+        for rate in ("base", "per_km", "per_minute", "minimum", "fare_share_basis_points"):
             setattr(tariff, rate, round((1 - PAY_CUT) * getattr(tariff, rate)))
     policy.description = f"Pay cut by {PAY_CUT:.0%}"
 
