@@ -43,12 +43,18 @@ class Feature:
 
 @dataclass(frozen=True, slots=True)
 class Document:
-    """A parsed document. ``json_violations`` maps feature indices to error messages about invalid JSON values."""
+    """A parsed document.
+
+    Attributes:
+        json_violations: Maps feature indices to error messages about invalid JSON values.
+        is_edited: Whether ``collection`` differs from ``text``.
+    """
 
     text: str
     collection: dict[str, Any]
     features: list[Feature]
     json_violations: dict[int, str]
+    is_edited: bool
 
     def with_polygons(self, built: BuiltPolygons) -> str:
         """Serialise the document as a FeatureCollection, substituting the repaired geometries from ``built``.
@@ -56,7 +62,7 @@ class Document:
         Returns the original text if nothing has changed.
         """
         is_collection = self.collection["type"] == "FeatureCollection"
-        if is_collection and not built.repairs and not self.text.startswith("\ufeff"):
+        if is_collection and not (built.repairs or self.is_edited or self.text.startswith("\ufeff")):
             return self.text
 
         collection = self.collection
@@ -117,7 +123,18 @@ def read_features(text: str, checked: bool = True) -> Document:
         for index, feature in enumerate(raw_features)
     ]
     violations = _group_by_feature(raw_features, json_violations) if checked else {}
-    return Document(text, collection, features, violations)
+    # The corrected document is what gets logged, so zones that are already in the log keep their names.
+    renamed = [feature for feature in features if checked and _correct_name(feature.properties)]
+    return Document(text, collection, features, violations, is_edited=bool(renamed))
+
+
+def _correct_name(properties: dict[str, Any]) -> bool:
+    """Use a property such as ``Name``, which map editors write, as a missing ``name``. Return whether there was one."""
+    key = next((key for key in properties if key.lower() == "name" and properties[key]), None)
+    if key is None or properties.get("name"):
+        return False
+    properties["name"] = properties.pop(key)
+    return True
 
 
 def _to_feature(document: dict[str, Any]) -> dict[str, Any]:

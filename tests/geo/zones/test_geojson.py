@@ -247,3 +247,16 @@ def test_a_property_that_was_meant_to_set_a_rule_is_rejected(properties: dict) -
 
 def test_a_zone_may_be_named_like_a_rule_and_have_foreign_properties() -> None:
     assert zones_from_geojson(collection(square(0, 0, 1, name="Queue", cartodb_id=7, multiplier=None))).has_service_area
+
+
+def test_a_capitalised_name_counts_in_a_new_document_but_not_in_a_logged_one() -> None:
+    geometry = {"type": "Polygon", "coordinates": [[[0, 0], [1, 0], [1, 1], [0, 0]]]}
+    feature = {"type": "Feature", "properties": {"Name": "Airport"}, "geometry": geometry}
+    text = json.dumps({"type": "FeatureCollection", "features": [feature]})
+
+    zones = zones_from_geojson(text)
+    assert (zones.zones[0].name, json.loads(zones.document)["features"][0]["properties"]) == (
+        "Airport",
+        {"name": "Airport"},
+    )
+    assert zones_from_log(text).zones[0].name == "feature 0"
