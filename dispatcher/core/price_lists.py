@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from datetime import datetime
 from typing import TypeVar
+
+from google.protobuf.message import Message
 
 from dispatcher.core.messages import clear_fields, copy_message
 from gig.v1 import pb
@@ -104,8 +106,8 @@ def convert_tariffs(tariffs: Iterable[pb.Tariff]) -> None:
         if tariff.urgent:
             rows.append(pb.Extra(amount=tariff.urgent, due_within=tariff.urgent_within))
 
-        keys = [_get_key(row) for row in rows]
-        rows += [copy_message(row) for row in tariff.extras if _get_key(row) not in keys]
+        keys = [get_row_key(row) for row in rows]
+        rows += [copy_message(row) for row in tariff.extras if get_row_key(row) not in keys]
         clear_fields(tariff, (*SURCHARGE_FIELDS, "extras"))
         tariff.extras.extend(rows)
 
@@ -119,5 +121,6 @@ def read_prices(stored: PriceList) -> PriceList:
     return converted
 
 
-def _get_key(row: pb.Extra) -> list[object]:
-    return [getattr(row, name) for name in EXTRA_KEY]
+def get_row_key(row: Message, names: Collection[str] = EXTRA_KEY) -> list[object]:
+    """Return the values that identify a row in its list. An unset duration differs from a duration of zero."""
+    return [(field.name, value) for field, value in row.ListFields() if field.name in names]

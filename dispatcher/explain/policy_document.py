@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+import re
+
 from dispatcher.core.messages import load_comments
 from dispatcher.explain.notice import build_short_notice, describe_cost_rules, describe_offer_rules, describe_pay_rules
 from dispatcher.policy.document import Parameter, list_parameters
 from gig.v1 import pb
 
+# Markdown syntax within a line or at its start. An underscore inside a word has no meaning.
+_MARKUP = re.compile(r"[\\`*~|<\[]|&(?=#?\w+;)|(?<![^\W_])_|_(?![^\W_])|^[#>+]|^-(?![^\s-])|(?<=^\d)[.)](?= )")
+
 
 def format_policy_document(policy: pb.Policy) -> str:
     """Render the whole policy as a Markdown document for everyone it affects."""
-    lines = [f"# Policy {policy.name!r}, version {policy.version}", "", policy.description or "(no description)", ""]
+    title = f"# Policy {_escape(repr(policy.name))}, version {policy.version}"
+    lines = [title, "", _escape(policy.description) or "(no description)", ""]
 
     rules = (
         *build_short_notice(policy),
@@ -18,7 +24,7 @@ def format_policy_document(policy: pb.Policy) -> str:
         *describe_offer_rules(policy),
         *describe_pay_rules(policy),
     )
-    lines += ["For couriers:", "", *(f"- {rule}" for rule in rules), ""]
+    lines += ["For couriers:", "", *(f"- {_escape(rule)}" for rule in rules), ""]
 
     for section, rows in _group_by_section(policy).items():
         lines += [f"## {section}", ""]
@@ -26,14 +32,14 @@ def format_policy_document(policy: pb.Policy) -> str:
             lines += [meaning, ""]
 
         lines += ["| parameter | value | meaning |", "|---|---|---|"]
-        lines += [f"| `{row.path}` | {row.value} | {_escape_cell(row.meaning)} |" for row in rows]
+        lines += [f"| `{row.path}` | {_escape(row.value)} | {_escape_cell(row.meaning)} |" for row in rows]
         lines.append("")
 
     if policy.sources:
         lines += ["## Sources", "", "| parameter | source | verified |", "|---|---|---|"]
         for source in policy.sources:
             status = "yes" if source.verified else "not yet"
-            lines.append(f"| `{source.parameter}` | {_escape_cell(source.source)} | {status} |")
+            lines.append(f"| {_escape(source.parameter)} | {_escape(source.source)} | {status} |")
         lines.append("")
 
     return "\n".join(lines)
@@ -58,3 +64,8 @@ def _get_message_name(policy: pb.Policy, section: str) -> str:
 
 def _escape_cell(text: str) -> str:
     return text.replace("|", "\\|")
+
+
+def _escape(text: str) -> str:
+    """Return Markdown for one line that shows a user's text as it was written."""
+    return _MARKUP.sub(r"\\\g<0>", " ".join(text.split("\n")))

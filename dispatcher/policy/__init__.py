@@ -3,9 +3,11 @@
 from dispatcher.policy.loading import (
     DEFAULT,
     ROW_KEYS,
+    VARIANT_OPTION,
     apply_changes,
     check_servable,
     load,
+    load_with_statute,
     operator_presets,
     parse,
     preset,
@@ -16,9 +18,11 @@ from dispatcher.policy.loading import (
 __all__ = [
     "DEFAULT",
     "ROW_KEYS",
+    "VARIANT_OPTION",
     "apply_changes",
     "check_servable",
     "load",
+    "load_with_statute",
     "operator_presets",
     "parse",
     "preset",

@@ -22,7 +22,7 @@ from dispatcher.policy.overrides import is_amount
 from gig.v1 import pb
 
 # Descriptive fields that do not affect the market's behaviour.
-_LABELS = ("name", "market_name", "office_phone", "description", "sources")
+LABELS = ("name", "market_name", "office_phone", "description", "sources")
 _CONTRACT_UNITS = re.compile(", in (hundredths of a percent|millionths|thousandths of a minor unit|minor units)")
 
 
@@ -46,7 +46,7 @@ def list_parameters(policy: pb.Policy, *, with_labels: bool = False) -> list[Par
     return [
         parameter
         for parameter in _walk_parameters(read_prices(policy), "", policy)
-        if with_labels or parameter.path.partition(".")[0].partition("[")[0] not in _LABELS
+        if with_labels or parameter.path.partition(".")[0].partition("[")[0] not in LABELS
     ]
 
 
@@ -71,7 +71,7 @@ def summarize_meaning(meaning: str) -> str:
 
 def extract(*_arguments: object, **_options: object) -> Iterator[tuple[int, None, str, list[str]]]:
     """Yield each parameter's summary for translation. This is a Babel extractor, used by ``make messages``."""
-    fields = [field for field in pb.Policy.DESCRIPTOR.fields if field.name not in _LABELS]
+    fields = [field for field in pb.Policy.DESCRIPTOR.fields if field.name not in LABELS]
     return ((0, None, summarize_meaning(meaning), []) for field in fields for meaning in _list_meanings(field, ""))
 
 

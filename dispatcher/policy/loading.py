@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
+import re
 import tomllib
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from functools import cache
 from importlib import resources
 from operator import attrgetter
@@ -16,18 +18,21 @@ from dispatcher.core.errors import InvalidField, PolicyError
 from dispatcher.core.formatting import shorten_for_error
 from dispatcher.core.messages import copy_message, get_descriptor
 from dispatcher.core.money import is_currency
-from dispatcher.core.price_lists import EXTRA_KEY
+from dispatcher.core.price_lists import EXTRA_KEY, get_row_key
 from dispatcher.core.times import duration_us, timestamp_us
+from dispatcher.core.toml_files import decode_toml
 from dispatcher.core.validation import Violation, find_message_violations
 from dispatcher.core.validation.json_values import find_json_violations
 from dispatcher.policy.defaults import fill_in, get_policy_time_zone
 from dispatcher.policy.overrides import Tables, apply_overrides
-from dispatcher.policy.statutes import statutes
+from dispatcher.policy.statutes import is_statutory, statutes
 from dispatcher.policy.tariff_rules import find_tariff_violations, is_day
 from dispatcher.policy.travel_model import inherit_travel_model
 from gig.v1 import pb
 
 DEFAULT = "plain"
+# Starts an option of a simulated variant, such as "+statute=" in "plain+statute=nyc-tlc".
+VARIANT_OPTION = re.compile(r"\+(\w+)=")
 # Name prefixes for benchmark-only presets.
 BENCHMARKS = ("cargo", "mdrp")
 # The fields that uniquely identify a row in each list. Lists that are not included here may contain duplicates.
@@ -88,16 +93,28 @@ def load(name_or_path: str, running: pb.Policy | None = None) -> pb.Policy:
     if name_or_path in preset_names():
         return preset(name_or_path, running)
 
-    if "+pay=" in name_or_path:
-        raise PolicyError(f"policy {name_or_path!r}: pay plugins are for simulation only, as in `gig replay`")
-
-    try:
-        text = Path(name_or_path).read_text("utf-8-sig")
-    except (OSError, UnicodeDecodeError) as error:
+    if VARIANT_OPTION.search(name_or_path) and not os.path.isfile(name_or_path):
         raise PolicyError(
-            f"cannot read policy {name_or_path!r} ({error}). The presets are {', '.join(operator_presets())}"
+            f"policy {name_or_path!r}: plugins and +NAME=VALUE options are for simulation only, as in `gig replay`"
+        )
+    return parse(_read_file(Path(name_or_path)), name_or_path, running, Path(name_or_path))
+
+
+def load_with_statute(name_or_path: str, statute: str, running: pb.Policy | None = None) -> pb.Policy:
+    """Load a policy as ``load`` does, with a law's pay floors instead of those of any other law."""
+    load(name_or_path, running)  # report the policy's own errors under its own name
+    current_tables = {} if running is None else _to_tables(running)
+    origin = f"{name_or_path}+statute={statute}"
+    return _build_policy(current_tables, {"extends": name_or_path, "statute": statute}, origin, [Path()])
+
+
+def _read_file(path: Path) -> str:
+    try:
+        return decode_toml(path.read_bytes())
+    except (OSError, ValueError) as error:
+        raise PolicyError(
+            f"cannot read policy {str(path)!r} ({error}). The presets are {', '.join(operator_presets())}"
         ) from error
-    return parse(text, name_or_path, running)
 
 
 @cache
@@ -105,7 +122,7 @@ def _load_preset(name: str) -> pb.Policy:
     return parse(_read_preset(name), name)
 
 
-def parse(text: str, origin: str, running: pb.Policy | None = None) -> pb.Policy:
+def parse(text: str, origin: str, running: pb.Policy | None = None, path: Path | None = None) -> pb.Policy:
     """Parse a policy from TOML. Keys are the protobuf field names, and durations are strings such as "2s".
 
     Args:
@@ -114,14 +131,14 @@ def parse(text: str, origin: str, running: pb.Policy | None = None) -> pb.Policy
             pay floors, and ``new_rates = [{floor = 0, ...}]`` appends rates to a floor.
         origin: The file or preset name to use in error messages.
         running: The policy of the market that this one is for. Its travel model replaces the preset's.
+        path: The file that the text is from. Only with this can ``extends`` specify another file, relative to this one.
 
     Raises:
         PolicyError: The policy is invalid. The error lists every invalid field.
     """
     tables = _parse_toml(text, origin)
-    if running is not None and "extends" in tables:
-        return apply_changes(running, tables, origin)
-    return _build_policy({}, tables, origin)
+    current_tables = _to_tables(running) if running is not None and "extends" in tables else {}
+    return _build_policy(current_tables, tables, origin, [path] if path else [])
 
 
 def apply_changes(policy: pb.Policy, changes: str | Tables, origin: str = "changes") -> pb.Policy:
@@ -135,10 +152,13 @@ def apply_changes(policy: pb.Policy, changes: str | Tables, origin: str = "chang
     Raises:
         PolicyError: The changes are invalid, or they result in an invalid policy.
     """
-    current_tables = json_format.MessageToDict(policy, preserving_proto_field_name=True)
     if isinstance(changes, str):
         changes = _parse_toml(changes, origin)
-    return _build_policy(current_tables, changes, origin)
+    return _build_policy(_to_tables(policy), changes, origin, [])
+
+
+def _to_tables(policy: pb.Policy) -> Tables:
+    return json_format.MessageToDict(policy, preserving_proto_field_name=True)
 
 
 def _parse_toml(text: str, origin: str) -> Tables:
@@ -150,11 +170,9 @@ def _parse_toml(text: str, origin: str) -> Tables:
         raise PolicyError(f"{origin}: {error}") from error
 
 
-def _build_policy(current_tables: Tables, changes: Tables, origin: str) -> pb.Policy:
+def _build_policy(current_tables: Tables, changes: Tables, origin: str, files: Sequence[Path]) -> pb.Policy:
     """Apply a file's tables to ``current_tables`` and return the resulting policy. Raise PolicyError if invalid."""
-    changes = dict(changes)
-    new_rates = changes.pop("new_rates", [])
-    tables = _add_rates(_resolve_tables(current_tables, changes, origin), new_rates, origin)
+    tables = _resolve_tables(current_tables, changes, origin, files)
 
     try:
         policy = validate_policy(json_format.ParseDict(tables, pb.Policy()), origin)
@@ -207,28 +225,50 @@ def _value_at(tables: Tables, path: str) -> Any:
     return value
 
 
-def _resolve_tables(current_tables: Tables, changes: Tables, origin: str) -> Tables:
-    """Apply a file's tables on top of the preset it extends, or on top of ``current_tables`` if there is none."""
+def _resolve_tables(current_tables: Tables, changes: Tables, origin: str, files: Sequence[Path]) -> Tables:
+    """Apply a file's tables on top of what it extends, or on top of ``current_tables`` if it extends nothing.
+
+    ``files`` lists the files being read, ending with this one. If it is empty, only presets can be extended, so that
+    text sent to a server never makes it open a file.
+    """
     changes = dict(changes)
     base = changes.pop("extends", None)
-    if base not in (None, *preset_names()):
-        name = shorten_for_error(str(base))
-        raise PolicyError(
-            f"{origin}: extends: there is no preset {name!r}. The presets are {', '.join(operator_presets())}"
-        )
+    new_rates = changes.pop("new_rates", [])
 
     inherited = current_tables
-    if base:
-        inherited = _resolve_tables({}, _parse_toml(_read_preset(base), base), base)
+    extends_file = base not in (None, *preset_names())
+    if extends_file:
+        inherited = inherit_travel_model(_resolve_file(current_tables, base, origin, files), {}, changes)
+    elif base:
+        inherited = _resolve_tables({}, _parse_toml(_read_preset(base), base), base, [])
         inherited = inherit_travel_model(inherited, current_tables, changes)
     if "statute" not in changes:
-        return apply_overrides(inherited, changes, origin)
+        return _add_rates(apply_overrides(inherited, changes, origin), new_rates, origin)
 
-    # The file's own floors are added to the statutory ones.
+    # A statute replaces the inherited floors. The floors that users wrote in their files are added to it.
     currency = changes.get("currency_code", inherited.get("currency_code"))
     law = _get_statute_tables(str(changes.pop("statute")), currency, origin)
-    tables = apply_overrides(inherited | {"floors": [], "pay_period": law["pay_period"]}, changes, origin)
-    return tables | {"floors": law["floors"] + tables.get("floors", [])}
+    floors = inherited.get("floors", [])
+    own_floors = [floor for floor in floors if extends_file and not is_statutory(floor)]
+    own_period = inherited.get("pay_period") if extends_file and own_floors == floors else None
+    inherited = inherited | {"floors": own_floors, "pay_period": law["pay_period"] or own_period}
+    tables = apply_overrides(inherited, changes, origin)
+    return _add_rates(tables | {"floors": law["floors"] + tables.get("floors", [])}, new_rates, origin)
+
+
+def _resolve_file(current_tables: Tables, name: object, origin: str, files: Sequence[Path]) -> Tables:
+    """Return the tables of the file that the last of ``files`` extends."""
+    path = files[-1].parent / str(name) if files else None
+    if path is None or not os.path.isfile(path):
+        raise PolicyError(
+            f"{origin}: extends: there is no preset {'or file ' if files else ''}{shorten_for_error(str(name))!r}. "
+            f"The presets are {', '.join(operator_presets())}"
+        )
+    if any(path.resolve() == file.resolve() for file in files):
+        raise PolicyError(f"{origin}: extends: {path} extends itself, directly or through other files")
+
+    tables = _parse_toml(_read_file(path), str(path))
+    return _resolve_tables(current_tables if "extends" in tables else {}, tables, str(path), [*files, path])
 
 
 def _get_statute_tables(statute_name: str, currency: object, origin: str) -> Tables:
@@ -311,7 +351,7 @@ def find_repeated_rows(policy: pb.Policy) -> Iterator[Violation]:
     for name, key in ROW_KEYS.items():
         for path, rows in _find_lists(policy, name):
             seen = set()
-            for index, identity in enumerate(map(str, map(attrgetter(*key), rows))):
+            for index, identity in enumerate(str(get_row_key(row, key)) for row in rows):
                 if identity in seen:
                     yield f"{path}[{index}]", f"must not have the same {', '.join(key)} as another row"
                 seen.add(identity)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import pairwise
+from pathlib import Path
 from typing import Any
 
 import tomlkit
@@ -18,7 +19,7 @@ from dispatcher.core.price_lists import SURCHARGE_FIELDS
 from dispatcher.core.validation.json_values import AS_STRINGS
 from dispatcher.policy.defaults import with_defaults
 from dispatcher.policy.document import diff_policies
-from dispatcher.policy.loading import ROW_KEYS
+from dispatcher.policy.loading import ROW_KEYS, load, preset_names
 from dispatcher.policy.overrides import Tables, is_amount
 from gig.v1 import pb
 
@@ -145,6 +146,18 @@ def _merge_entries(base: Tables, ours: Tables, theirs: Tables, paths: dict[Any, 
 
 
 # --- Write
+
+
+def export_policy(name_or_path: str) -> str:
+    """Return the text of a policy file that gives the same policy without any other file. Raise PolicyError."""
+    if name_or_path in preset_names():
+        return f'extends = "{name_or_path}"\n'
+
+    policy = load(name_or_path)
+    text = Path(name_or_path).read_text("utf-8-sig")
+    if tomlkit.parse(text).get("extends") in (None, *preset_names()):
+        return text
+    return tomlkit.dumps(_read_policy(policy))
 
 
 def write_changes(text: str, old: pb.Policy, new: pb.Policy) -> str:

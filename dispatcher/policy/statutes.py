@@ -47,3 +47,9 @@ def statutes() -> dict[str, Statute]:
     """Return all known statutes, keyed by name."""
     tables = tomllib.loads(Path(__file__).with_suffix(".toml").read_text("utf-8-sig"))
     return {name: Statute(**table) for name, table in tables.items()}
+
+
+def is_statutory(floor: dict[str, Any]) -> bool:
+    """Return whether a policy's floor, given as a table, was copied from a statute."""
+    rates = [rate for law in statutes().values() for table in law.floors for rate in table["rates"]]
+    return any(rate in rates for rate in floor.get("rates", ()))

@@ -86,7 +86,8 @@ def compare(
 
     Args:
         trace: A trace or the path to one.
-        variants: ``Variant`` objects, or strings in `--policy` syntax such as "plain+matcher=mine:nearest".
+        variants: ``Variant`` objects, or strings in `--policy` syntax such as "fitted.toml+statute=nyc-tlc". Each
+            must differ from the first.
         seeds: The seeds to use, or a count N for seeds 1 to N. Confidence intervals require at least three.
         behaviour: A preset listed by `gig behaviour show`, or a TOML file. The default depends on the trace. Append
             "+reactions", as in "lively+reactions", to make people respond to prices and pay.

@@ -11,6 +11,7 @@ from typing import Any
 from dispatcher import policy as policies
 from dispatcher.core.errors import PolicyError
 from gig.v1 import pb
+from load_tests.experiments.floor_rates import load_variant_policy
 from load_tests.experiments.parameters import with_values
 from load_tests.traces import reading
 from load_tests.traces.errors import TraceError
@@ -119,7 +120,8 @@ def load_policy(name: str | Path = policies.DEFAULT, changes: Mapping[str, Any] 
     """Load a policy, optionally overriding some of its values.
 
     Args:
-        name: A preset name or a TOML file.
+        name: A preset name or a TOML file. Append "+statute=nyc-tlc" to add a law's pay floors, and
+            "+rates_on=2024-03-01" to apply the rates of that date on every day.
         changes: Overrides keyed by dotted path. As in a policy file, amounts are in minor units and durations are
             strings such as "60s". None removes a parameter or table.
 
@@ -138,5 +140,5 @@ def load_policy(name: str | Path = policies.DEFAULT, changes: Mapping[str, Any] 
     if not isinstance(changes, Mapping | None):
         raise PolicyError(f"changes must be a dict such as {{'matching.batch_window': '60s'}}, not {changes!r:.60}")
 
-    policy = policies.load(str(name))
+    policy = load_variant_policy(str(name))
     return with_values(policy, changes) if changes else policy

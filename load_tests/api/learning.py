@@ -83,6 +83,7 @@ def environment(
     check_arguments(trace, variants)
     loaded_trace = trace if isinstance(trace, Trace) else read_trace(trace)
     (agent_variant,) = load_variants(variants, loaded_trace)
+    agent_variant = preparing.adapt_floors(agent_variant, loaded_trace)
     if agent_variant.plugins.matcher is not None:
         raise ExperimentError("variant: the agent decides each round, so remove the matcher")
 

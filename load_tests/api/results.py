@@ -106,6 +106,11 @@ class Results:
         return self._findings.audits
 
     @property
+    def changes(self) -> dict[str, list[str]]:
+        """The parameters and plugins in which each variant differs from the first, keyed by label."""
+        return dict(self._findings.changes)
+
+    @property
     def assumptions(self) -> list[str]:
         """One line for each input that was assumed instead of recorded, with the results that rest on it."""
         return list(self._findings.assumptions)

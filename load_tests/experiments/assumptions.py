@@ -15,6 +15,7 @@ from dispatcher.measures import Window
 from geo.units import Floats
 from load_tests.experiments.comparison import Findings
 from load_tests.experiments.design import CALIBRATED, Experiment
+from load_tests.experiments.floor_rates import describe_floor_rates, find_trace_days
 from load_tests.experiments.reactions import MONEY_FIELDS, SHORT_RUN_NOTE, describe_reactions, find_varied_fields
 from load_tests.simulation.behaviour.fitting import MIN_SAMPLES
 from load_tests.simulation.behaviour.settings import Behaviour
@@ -55,6 +56,9 @@ def list_assumptions(
         lines += _describe_speeds(experiment, trace)
         lines += _describe_tariffs(experiment, trace)
         lines += _describe_tax(experiment)
+
+    for variant in experiment.variants:
+        lines += describe_floor_rates(variant.label, variant.policy, *find_trace_days(trace, variant.policy))
 
     reactions = describe_reactions(experiment.behaviour, experiment.variants)
     lines.append(

@@ -42,7 +42,6 @@ from load_tests.experiments.calibration_fitting import (
     adapt_behaviour,
     build_recorded_behaviour,
     choose_unseen_days,
-    find_full_days,
     fit_fleet,
     fit_policy,
     format_toml_with_notes,
@@ -52,15 +51,16 @@ from load_tests.experiments.calibration_fitting import (
 from load_tests.experiments.comparison import Findings
 from load_tests.experiments.days import (
     count_requests_by_day,
+    find_full_days,
     parse_time_zone,
     prepare_day_experiment,
     select_days,
 )
 from load_tests.experiments.design import Experiment, plan_runs
 from load_tests.experiments.experiment import run_experiment
+from load_tests.experiments.floor_rates import POLICY_OPTIONS, split_options
 from load_tests.experiments.options import BehaviourName, Out, Processes, RoadsPath, TracePath, open_workers
 from load_tests.experiments.preparing import (
-    PLUGIN,
     check_experiment,
     choose_behaviour,
     copy_trace,
@@ -83,7 +83,7 @@ from load_tests.traces.options import FormatName, Since, Until, Zones, build_rea
 from load_tests.traces.reading import Trace, read_trace
 from services.analysis.page import CaptionedChart, Page, Row, Section, write_page
 from services.cli import options
-from services.cli.failures import FAILED, fail
+from services.cli.failures import FAILED, USAGE, fail
 from services.cli.output import print_table
 from services.runtime.progress import progress_bar
 
@@ -116,6 +116,11 @@ SCORING_NOTE = (
     " boarding, the travel speeds, and the shifts, which are inferred from the day's trips unless they are recorded."
     " Completed trips, waits, fares and pay are predictions, as are the trip times shown. A replay predicts their"
     " distributions, not the wait of a single trip."
+)
+WINDOW_NOTE = (
+    "Hours and hourly earnings cover whole shifts here. `gig replay` measures only from the first request to the last,"
+    " which omits the idle time before and after and so gives higher hourly earnings. For the same figures, replay the"
+    " same days with --window all."
 )
 # The approximate number of requests and the maximum number of iterations used to fit the leg factor.
 LEG_REQUESTS = 1500
@@ -161,6 +166,8 @@ def calibrate(
             if note.startswith((FARE, PAY)):
                 print_warning(f"{note} ({count:,})")
 
+        if split_options(policy)[1].keys() & POLICY_OPTIONS:
+            fail("--policy: calibrate first, and add +statute or +rates_on to the fitted policy in `gig replay`", USAGE)
         variants = parse_variants([policy])
         zone = zone or get_market_zone(trace, variants[0].policy)
         dates = find_full_days(count_requests_by_day(trace, zone)) if fit else []
@@ -252,7 +259,7 @@ def _fit_experiment(
     recorded = extract_recorded_quantities(training.trace)
     wait = choose_wait(recorded)
 
-    text, policy_notes = fit_policy(PLUGIN.split(policy)[0], days, experiment.roads, recorded[wait])
+    text, policy_notes = fit_policy(split_options(policy)[0], days, experiment.roads, recorded[wait])
     (out / POLICY_FILE).write_text(text, "utf-8")
     variant = replace(experiment.variants[0], policy=policies.load(str(out / POLICY_FILE)))
 
@@ -373,7 +380,12 @@ def _build_sections(result: Mapping[str, Any]) -> list[Section]:
             ("figure", "day", *value_columns, "error", "constant"),
             days,
         ),
-        Section("The whole fleet", "Means over days and seeds.", ("figure", *value_columns[1:], "error"), fleet),
+        Section(
+            "The whole fleet",
+            f"Means over days and seeds. {WINDOW_NOTE}",
+            ("figure", *value_columns[1:], "error"),
+            fleet,
+        ),
     ]
 
 
@@ -420,6 +432,7 @@ def _print_result(result: Mapping[str, Any]) -> None:
             table.add_row(*row.cells)
         print_table(table)
     typer.echo(_compare_with_constant(result["days"]))
+    typer.echo(WINDOW_NOTE)
 
 
 def write_calibration(

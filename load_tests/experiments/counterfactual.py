@@ -19,13 +19,15 @@ from google.protobuf.json_format import MessageToDict
 from rich.table import Table
 from scipy.stats import pearsonr
 
-from dispatcher import policy as policies
 from dispatcher.core.errors import PolicyError
+from dispatcher.core.time_zones import to_local_day
+from dispatcher.core.times import timestamp_us
 from dispatcher.log.files import read_log
 from dispatcher.measures import Window
 from dispatcher.measures.records.window import WHOLE_LOG
 from dispatcher.measures.report import compute_reading
 from dispatcher.measures.units import Unit, format_value
+from dispatcher.policy.defaults import get_policy_time_zone
 from dispatcher.policy.price_parameters import list_unevaluated
 from gig.v1 import pb
 from load_tests.experiments.calibration import (
@@ -33,14 +35,16 @@ from load_tests.experiments.calibration import (
     extract_recorded_quantities,
     extract_replayed_quantities,
 )
+from load_tests.experiments.changes import describe_changes, list_policy_changes
 from load_tests.experiments.comparison import Findings
 from load_tests.experiments.design import Experiment, Variant
 from load_tests.experiments.experiment import run_experiment
+from load_tests.experiments.floor_rates import describe_floor_rates, load_variant_policy, use_nearest_rates
 from load_tests.experiments.options import Out, Processes, Ray, WindowText, open_workers
 from load_tests.experiments.parameters import parse_parameter, with_values
 from load_tests.experiments.preparing import choose_behaviour, copy_trace, print_warning
 from load_tests.experiments.report.experiment_report import build_report_page
-from load_tests.experiments.report.headlines import format_headlines
+from load_tests.experiments.report.headlines import describe_findings, format_headlines
 from load_tests.experiments.report.measure_rows import format_number
 from load_tests.experiments.repricing import METHOD, build_earnings_table, build_repricing_page, reprice_log
 from load_tests.experiments.workers import Workers
@@ -92,6 +96,7 @@ class Rules:
         matchers: The names of the matcher plugins used in the log.
         pricing: The names of the pricing plugins used in the log.
         is_simulated: Whether the log was written by a replay or a demo.
+        days: The local dates of the log's first and last event, in ISO 8601.
     """
 
     policy: pb.Policy
@@ -103,6 +108,7 @@ class Rules:
     pricing: frozenset[str]
     is_simulated: bool
     event_count: int
+    days: tuple[str, str]
 
 
 def read_rules(log: Path) -> Rules:
@@ -112,7 +118,9 @@ def read_rules(log: Path) -> Rules:
     matchers = set[str]()
     pricing = set[str]()
     is_simulated = False
+    first_us = None
     for event in read_log(log):
+        first_us = first_us or timestamp_us(event.time)
         is_simulated |= event.market_opened.simulated
         if event.HasField("policy_set"):
             policies.append(event.policy_set.policy)
@@ -128,7 +136,9 @@ def read_rules(log: Path) -> Rules:
     if not policies:
         raise TraceError(f"{log}: has no policy; pass a complete log, as written by `gig log export`")
 
+    zone = get_policy_time_zone(policies[-1])
     return Rules(
+        days=(str(to_local_day(first_us or 0, zone)), str(to_local_day(timestamp_us(event.time), zone))),
         policy=policies[0],
         last_policy=policies[-1],
         zones=zones[0] if zones else "",
@@ -290,19 +300,19 @@ def counterfactual(
     with exit_on_trace_error():
         with progress_bar(f"Reading {log.name}"):
             rules = read_rules(log)
-        proposed = _build_changed_policy(rules.last_policy, change, policy)
+        proposed = _build_changed_policy(rules, rules.last_policy, change, policy)
         reasons = list_unevaluated(rules.last_policy, proposed) + (["--behaviour"] if behaviour else [])
         if not reasons:
             period = _parse_repricing_window(window, log, proposed)
             preview = reprice_log(log, rules.last_policy, proposed, period, rules.event_count)
-            _report_repricing(preview, policy or ", ".join(change or []), rules, out, as_json)
+            _report_repricing(preview, policy or ", ".join(change or []), proposed, rules, out, as_json)
             return
 
     typer.echo(f"Simulating, because repricing cannot cover {', '.join(reasons)}.", err=True)
     with exit_on_trace_error(), open_workers(processes, ray) as workers:
         folder, trace = copy_trace(log, out, "log", ReadOptions())
         rules = _with_matcher(rules, matchers or [])
-        changed_policy = _build_changed_policy(rules.policy, change, policy)
+        changed_policy = _build_changed_policy(rules, rules.policy, change, policy)
         behaviour_model = choose_behaviour(trace, behaviour)
         seed_numbers = tuple(range(1, seeds + 1))
         plan = Counterfactual(
@@ -342,10 +352,11 @@ def _with_matcher(rules: Rules, allowed: Sequence[str]) -> Rules:
     return replace(rules, policy=policy, matchers=frozenset(used_matchers[:1]))
 
 
-def _build_changed_policy(policy: pb.Policy, change: list[str] | None, other: str | None) -> pb.Policy:
+def _build_changed_policy(rules: Rules, policy: pb.Policy, change: list[str] | None, other: str | None) -> pb.Policy:
     """Load the policy ``other`` if given, otherwise apply the ``--set`` overrides to ``policy``."""
     if other is not None:
-        return policies.load(other, policy)
+        logged_floors = [*rules.policy.floors, *rules.last_policy.floors]
+        return use_nearest_rates(load_variant_policy(other, policy), rules.days[1], logged_floors)
 
     values = {}
     for text in change or []:
@@ -367,13 +378,20 @@ def _parse_repricing_window(text: str | None, log: Path, policy: pb.Policy) -> W
     return Window(window.start_us if start else WHOLE_LOG.start_us, window.end_us if end else WHOLE_LOG.end_us)
 
 
-def _report_repricing(preview: pb.PolicyPreview, change: str, rules: Rules, out: Path, as_json: bool) -> None:
+def _report_repricing(
+    preview: pb.PolicyPreview, change: str, proposed: pb.Policy, rules: Rules, out: Path, as_json: bool
+) -> None:
     fields = MessageToDict(preview, always_print_fields_with_no_presence=True, preserving_proto_field_name=True)
-    data = {"method": "repricing", "simulated_log": rules.is_simulated, **fields}
+    changes = list_policy_changes(rules.last_policy, proposed)
+    assumptions = list(describe_floor_rates(CHANGED, proposed, *rules.days))
+    notes = [describe_changes(CHANGED, AS_IT_WAS, changes), *assumptions]
+    about = {"changes": {CHANGED: changes}, "assumptions": assumptions}
+    data = {"method": "repricing", "simulated_log": rules.is_simulated, **about, **fields}
     out.mkdir(parents=True, exist_ok=True)
     (out / "counterfactual.json").write_text(json.dumps(data, indent=2) + "\n", "utf-8")
     build_earnings_table(preview).write_parquet(out / "earnings.parquet")
-    write_page(build_repricing_page(preview, change, rules.is_simulated), out / "report.html")
+    page = build_repricing_page(preview, change, rules.is_simulated)
+    write_page(replace(page, caveats=[*page.caveats, *notes]), out / "report.html")
 
     if as_json:
         print(json.dumps(data))
@@ -381,6 +399,7 @@ def _report_repricing(preview: pb.PolicyPreview, change: str, rules: Rules, out:
 
     typer.echo(METHOD)
     print_preview(preview, "The report lists every courier.")
+    typer.echo("\n".join(notes))
     typer.echo(f"Report: {out / 'report.html'}")
     typer.echo(f"Earnings of each courier: {out / 'earnings.parquet'}")
 
@@ -394,6 +413,7 @@ def _report_simulation(
         "simulated_because": reasons,
         "policy_changes_in_log": plan.rules.policy_changes,
         "missing_plugins": plan.find_missing_plugins(),
+        "changes": findings.changes,
         "window": findings.window,
         "service": findings.summarise_service(),
         "earnings": result.earnings,
@@ -407,7 +427,10 @@ def _report_simulation(
     )
     facts = list(_describe_result(result, plan.rules))
     page = build_report_page(result.experiment, findings)
-    write_page(replace(page, lead=method, facts=[*page.facts, *facts]), out / "report.html")
+    write_page(
+        replace(page, lead=" ".join([*describe_findings(findings), method]), facts=[*page.facts, *facts]),
+        out / "report.html",
+    )
 
     if as_json:
         print(json.dumps(data | {"assumptions": findings.assumptions, "sha256": findings.sha256}))

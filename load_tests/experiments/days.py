@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import date, datetime, time, timedelta
 from pathlib import Path
@@ -23,6 +23,8 @@ from services.cli.failures import USAGE, fail
 
 # Every time zone's offset is a multiple of this.
 QUARTER_HOUR_S = 900
+# Days with less than this share of a typical day's requests contain only stray records, such as from faulty clocks.
+STRAY_SHARE = 0.1
 
 
 def parse_time_zone(name: str | None) -> ZoneInfo | None:
@@ -42,6 +44,14 @@ def count_requests_by_day(trace: Trace, zone: ZoneInfo) -> Counter[date]:
     for quarter, count in zip(quarters.tolist(), counts.tolist(), strict=True):
         days[datetime.fromtimestamp(quarter * QUARTER_HOUR_S, zone).date()] += count
     return days
+
+
+def find_full_days(requests: Mapping[date, int]) -> list[date]:
+    """Return the days with at least STRAY_SHARE of a typical day's requests, given each day's count."""
+    counts = list(requests.values())
+    # Weight each day by its request count, so that even a large number of stray days barely lowers the mean.
+    typical_count = np.average(counts, weights=counts)
+    return [day for day, count in requests.items() if count >= STRAY_SHARE * typical_count]
 
 
 def prepare_day_experiment(experiment: Experiment, day: date, zone: ZoneInfo, folder: Path) -> Experiment:

@@ -14,6 +14,7 @@ import polars as pl
 
 from dispatcher.measures.records.window import WHOLE_LOG
 from load_tests.experiments.assumptions import list_assumptions
+from load_tests.experiments.changes import list_changes
 from load_tests.experiments.comparison import Findings, build_differences_table, build_results_table
 from load_tests.experiments.design import Experiment, Run, plan_runs
 from load_tests.experiments.reactions import list_reactions
@@ -66,7 +67,9 @@ def run_experiment(
         window=outcomes[0]["window"],
         audits=_audit_runs(runs, report) if experiment.is_audited else {},
     )
-    findings = replace(findings, assumptions=list_assumptions(experiment, read_trace(experiment.trace), findings))
+    trace = read_trace(experiment.trace)
+    assumptions = list_assumptions(experiment, trace, findings)
+    findings = replace(findings, assumptions=assumptions, changes=list_changes(experiment, trace))
 
     for name in TABLES:
         (out / f"{name}.parquet").write_bytes(to_parquet(getattr(findings, name), findings.window))
@@ -83,6 +86,7 @@ def summarise_experiment(experiment: Experiment, findings: Findings) -> dict[str
         "behaviour": experiment.behaviour.name,
         "reactions": list_reactions(experiment.behaviour, experiment.variants),
         "policies": [variant.label for variant in experiment.variants],
+        "changes": findings.changes,
         "seeds": len(experiment.seeds),
         "window": findings.window,
         "service": findings.summarise_service(),

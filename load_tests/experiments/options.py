@@ -31,7 +31,8 @@ WindowText = Annotated[
         "--window",
         metavar="START..END",
         help="Measurement window, such as 2025-05-16T18:00..2025-05-16T20:00. Either end can be omitted, and times "
-        "without an offset use the market's time zone. Requests outside the window are replayed but not measured.",
+        "without an offset use the market's time zone. Requests outside the window are replayed but not measured. "
+        "Use all to measure whole shifts, as gig calibrate does.",
         show_default="from the first request to the last",
     ),
 ]

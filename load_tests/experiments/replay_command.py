@@ -11,9 +11,10 @@ from zoneinfo import ZoneInfo
 import typer
 
 from dispatcher.measures.units import format_value
+from dispatcher.policy import VARIANT_OPTION
 from load_tests.experiments.assumptions import format_assumptions, list_assumptions
-from load_tests.experiments.comparison import SERVICE_PARTS
-from load_tests.experiments.days import count_requests_by_day, parse_time_zone, prepare_day_experiment
+from load_tests.experiments.comparison import SERVICE_PARTS, Findings, average_days, build_differences_table
+from load_tests.experiments.days import count_requests_by_day, find_full_days, parse_time_zone, prepare_day_experiment
 from load_tests.experiments.design import Experiment, plan_runs
 from load_tests.experiments.experiment import run_experiment, summarise_experiment
 from load_tests.experiments.options import (
@@ -27,19 +28,18 @@ from load_tests.experiments.options import (
     open_workers,
 )
 from load_tests.experiments.preparing import (
-    PLUGIN,
     Conditions,
     copy_trace,
     get_default_policy,
     parse_variants,
     prepare_experiment,
 )
-from load_tests.experiments.report.headlines import format_headlines, format_table
+from load_tests.experiments.report.headlines import format_daily_headlines, format_headlines, format_table
 from load_tests.experiments.workers import Workers
 from load_tests.simulation.instances.instance_replay import INSTANCE_FORMATS, replay_instance, show_result
 from load_tests.simulation.replay.practices import PRACTICES
 from load_tests.simulation.replay.travel_error import measure_travel_error
-from load_tests.simulation.replay.window import get_market_zone
+from load_tests.simulation.replay.window import WHOLE_REPLAY, get_market_zone
 from load_tests.traces.errors import exit_on_trace_error
 from load_tests.traces.options import FormatName, Since, Until, Zones, build_read_options
 from load_tests.traces.reading import Trace, find_format, read_trace
@@ -58,23 +58,39 @@ SUMMARY_FILE = "days.json"
 
 def _replay_days(
     experiment: Experiment, trace: Trace, zone: ZoneInfo, out: Path, workers: Workers, report: ProgressCallback
-) -> list[dict[str, Any]]:
-    """Run the experiment for each day in a directory named after its date. Write and return the daily summaries."""
-    days = {out / day.isoformat(): day for day in count_requests_by_day(trace, zone)}
-    experiments = {folder: prepare_day_experiment(experiment, day, zone, folder) for folder, day in days.items()}
+) -> tuple[dict[str, Any], Findings]:
+    """Run the experiment for each day in a directory named after its date, and write the summary.
+
+    Returns:
+        The summary, and findings with one day in the place of each seed. They omit days with only stray requests.
+    """
+    requests = count_requests_by_day(trace, zone)
+    experiments = {day: prepare_day_experiment(experiment, day, zone, out / str(day)) for day in requests}
 
     # Submit all days together to keep every worker busy. ``run_experiment`` below then reuses the completed replays.
-    runs = [run for folder, daily_experiment in experiments.items() for run in plan_runs(daily_experiment, folder)]
-    workers.execute(runs, report)
+    workers.execute([run for day, daily in experiments.items() for run in plan_runs(daily, out / str(day))], report)
 
     summaries = []
-    for folder, daily_experiment in experiments.items():
-        summary = summarise_experiment(daily_experiment, run_experiment(daily_experiment, folder, workers))
-        error = measure_travel_error(read_trace(daily_experiment.trace), daily_experiment.roads)
-        summaries.append({"day": folder.name, **summary, "travel_error": error and error.as_data()})
+    results = {}
+    for day, daily in experiments.items():
+        findings = run_experiment(daily, out / str(day), workers)
+        results[day] = findings.results
+        error = measure_travel_error(read_trace(daily.trace), daily.roads)
+        summaries.append(
+            {"day": str(day), **summarise_experiment(daily, findings), "travel_error": error and error.as_data()}
+        )
 
-    (out / SUMMARY_FILE).write_text(json.dumps({"days": summaries}, indent=2) + "\n", "utf-8")
-    return summaries
+    full_days = find_full_days(requests)
+    by_day = average_days([results[day] for day in full_days])
+    differences = build_differences_table(by_day, experiment.variants[0].label)
+    summary = {
+        "days": summaries,
+        "changes": findings.changes,
+        "averaged_days": list(map(str, full_days)),
+        "differences": differences.to_pylist(),
+    }
+    (out / SUMMARY_FILE).write_text(json.dumps(summary, indent=2) + "\n", "utf-8")
+    return summary, replace(findings, results=by_day, differences=differences)
 
 
 # --- The command
@@ -84,7 +100,8 @@ Policies = Annotated[
     list[str] | None,
     typer.Option(
         "--policy",
-        help="A preset or a TOML file. Repeat to compare policies; the first is the baseline. Add a matcher, pricing,"
+        help="A preset or a TOML file. Repeat to compare policies; the first is the baseline. Add a pay law as in"
+        " fitted.toml+statute=nyc-tlc, and the date of its rates with +rates_on=2024-03-01. Add a matcher, pricing,"
         " pay, advice or behaviour plugin as in plain+matcher=module:function, or simulate a practice, with an optional"
         f" strength, as in plain+pay=personalised_pay:20. Practices: {', '.join(PRACTICE_OPTIONS)}.",
     ),
@@ -103,7 +120,12 @@ Audited = Annotated[
     bool,
     typer.Option("--audit", help="Run `gig audit` on each replay and add the results to the report. Implies --logs."),
 ]
-Daily = Annotated[bool, typer.Option(help="Replay each calendar day separately, with one output directory per date.")]
+Daily = Annotated[
+    bool,
+    typer.Option(
+        help="Replay each calendar day separately, in its own directory, and report the mean effect over the days."
+    ),
+]
 TimeZone = Annotated[
     str | None,
     typer.Option(
@@ -145,8 +167,8 @@ def replay(
     """
     if time_zone is not None and not daily:
         fail("--time-zone needs --daily", USAGE)
-    if window is not None and daily:
-        fail("--daily measures each day from its first request to its last: leave out --window", USAGE)
+    if window not in (None, WHOLE_REPLAY) and daily:
+        fail(f"--daily measures each day separately: leave out --window, or use --window {WHOLE_REPLAY}", USAGE)
 
     policy_texts = policy or []
     zone = parse_time_zone(time_zone)
@@ -161,7 +183,7 @@ def replay(
             fail("--daily: a benchmark instance has no calendar days; omit this option", USAGE)
 
         has_experiment_options = any(option is not None for option in (seeds, behaviour, since, until, window))
-        has_plugins = any(PLUGIN.search(text) for text in policy_texts)
+        has_plugins = any(VARIANT_OPTION.search(text) for text in policy_texts)
         is_experiment = len(policy_texts) > 1 or has_experiment_options or has_plugins or audit
         if instance_format in INSTANCE_FORMATS and not is_experiment:
             policy_name = policy_texts[0] if policy_texts else None
@@ -194,10 +216,15 @@ def replay(
         if daily:
             zone = zone or get_market_zone(trace, policy_variants[0].policy)
             with open_workers(processes, ray) as workers, progress_bar("Replaying") as report:
-                days = _replay_days(experiment, trace, zone, out, workers, report)
-            _print_days(days, out, as_json)
-            if not as_json:
-                typer.echo(format_assumptions(list_assumptions(experiment, trace)))
+                summary, findings = _replay_days(experiment, trace, zone, out, workers, report)
+            if as_json:
+                print(json.dumps(summary))
+                return
+
+            if findings.changes:
+                typer.echo(format_daily_headlines(experiment, findings, len(summary["averaged_days"])) + "\n")
+            _print_days(summary["days"], out, is_whole=window is not None)
+            typer.echo(format_assumptions(list_assumptions(experiment, trace)))
             return
 
         with open_workers(processes, ray) as workers, progress_bar("Replaying") as report:
@@ -214,11 +241,7 @@ def replay(
         typer.echo(f"Report: {out / 'report.html'}")
 
 
-def _print_days(days: list[dict[str, Any]], out: Path, as_json: bool) -> None:
-    if as_json:
-        print(json.dumps({"days": days}))
-        return
-
+def _print_days(days: list[dict[str, Any]], out: Path, *, is_whole: bool) -> None:
     headings = ("day", "policy", "requests", "did not order", "completed", "service rate", "mean wait", "travel error")
     rows = []
     for day in days:
@@ -231,5 +254,5 @@ def _print_days(days: list[dict[str, Any]], out: Path, as_json: bool) -> None:
             rows.append(Row((day["day"], label, *values, error)))
 
     typer.echo(format_table(Section("Day by day", "", headings, rows)))
-    typer.echo("Window: each day from its first request to its last.")
+    typer.echo(f"Window: each day from its first {'shift' if is_whole else 'request'} to its last.")
     typer.echo(f"Summary: {out / SUMMARY_FILE}. The folder of each day has a report.html.")

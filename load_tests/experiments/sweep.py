@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from datetime import date
 from operator import le
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
@@ -22,8 +23,9 @@ from dispatcher.measures import Window
 from dispatcher.measures.units import Part, Unit, format_value
 from gig.v1 import pb
 from load_tests.experiments.assumptions import build_assumptions_section, format_assumptions, list_assumptions
-from load_tests.experiments.comparison import mean_of_known
+from load_tests.experiments.comparison import count_online_hours, mean_of_known
 from load_tests.experiments.design import Experiment, Run, Variant, plan_runs
+from load_tests.experiments.floor_rates import find_trace_days, use_nearest_rates
 from load_tests.experiments.options import BehaviourName, Out, Processes, Ray, TracePath, WindowText, open_workers
 from load_tests.experiments.parameters import Parameter, build_grid, format_label, parse_parameter, with_values
 from load_tests.experiments.preparing import (
@@ -86,7 +88,12 @@ HEADINGS = tuple(part.label for part in RESULTS.values())
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sweep:
-    """A parameter sweep. ``trials`` is the number of optimiser trials, or 0 for a full grid search."""
+    """A parameter sweep.
+
+    Attributes:
+        trials: The number of optimiser trials, or 0 for a full grid search.
+        last_day: The trace's last date. A law that starts later is applied at its first rates.
+    """
 
     trace: Path
     policy: pb.Policy
@@ -96,6 +103,7 @@ class Sweep:
     trials: int = 0
     plugins: Plugins = NO_PLUGINS
     window: Window | None = None
+    last_day: str = str(date.max)
 
     @property
     def name(self) -> str:
@@ -114,7 +122,7 @@ class Sweep:
         """An experiment with the unmodified policy."""
         return Experiment(
             trace=self.trace,
-            variants=(Variant("unchanged", self.policy, self.plugins),),
+            variants=(Variant("unchanged", use_nearest_rates(self.policy, self.last_day), self.plugins),),
             behaviour=self.behaviour,
             seeds=self.seeds,
             window=self.window,
@@ -123,7 +131,10 @@ class Sweep:
     def build_experiment(self, points: Sequence[dict[str, Any]]) -> Experiment:
         """Build an experiment with one variant per point."""
         variants = tuple(
-            Variant(format_label(point), with_values(self.policy, point), self.plugins) for point in points
+            Variant(
+                format_label(point), use_nearest_rates(with_values(self.policy, point), self.last_day), self.plugins
+            )
+            for point in points
         )
         return replace(self.unchanged, variants=variants)
 
@@ -167,8 +178,7 @@ def _summarise_point(point: dict[str, Any], runs: Sequence[Run]) -> dict[str, An
     service = (WAIT, "wait_p90_s", "completed", "service_rate", "not_ordered_share")
     means = {name: mean_of_known([outcome["service"][name] for outcome in outcomes]) for name in service}
 
-    couriers = pl.DataFrame(read_run_tables(runs, "couriers"))
-    means["online_hours"] = float(couriers.select("p1_s", "p2_s", "p2w_s", "p3_s").to_numpy().sum()) / 3600 / len(runs)
+    means["online_hours"] = mean_of_known([count_online_hours(outcome) for outcome in outcomes])
     hourly_minor = mean_of_known([_compute_hourly_minor(run) for run in runs])
 
     unit = get_minor_units_per_unit(outcomes[0]["currency"])
@@ -372,6 +382,7 @@ def sweep(
             trials=trials,
             plugins=variant.plugins,
             window=parse_window(window, trace, variant.policy),
+            last_day=find_trace_days(trace, variant.policy)[1],
         )
         if not behaviour:
             plan = _with_reactions(plan, trace)

@@ -19,6 +19,21 @@ PRIOR_OFFERS = 2
 JUST_DECLINED_S = 180
 DECLINED_EARLIER_S = 900
 STREAK_S = 1800
+# How sentences refer to the derived attributes and controls.
+NOUNS = {
+    "acceptance_rate": "acceptance rate",
+    "just_declined": "having declined in the last 3 min",
+    "decline_streak": "having declined twice in a row",
+    "attempt": "being asked first",
+    "tip_minor_units": "tips",
+    "pickup_s": "time to the pickup",
+    "idle_s": "time spent waiting for a job",
+    "extra_trip_s": "time added to other trips",
+    "early_s": "early arrival",
+    "late_s": "late arrival",
+    "shift_time_s": "time on shift",
+    "income_gap": "earnings so far",
+}
 WORDING = {
     "acceptance_rate": "with an acceptance rate",
     "just_declined": "who declined in the last 3 min",
@@ -37,6 +52,11 @@ MIN_ROWS = 30
 MIN_COURIERS = 3
 # Two attributes count as collinear if including one inflates the variance of the other's effect by over this factor.
 MAX_VARIANCE_INFLATION = 20
+
+
+def describe_attribute(name: str) -> str:
+    """Return the words for an attribute or a control. A user's own column keeps its name."""
+    return NOUNS.get(name, name)
 
 
 def add_history(rows: pl.DataFrame, offers: pl.DataFrame) -> pl.DataFrame:

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 import numpy as np
 import polars as pl
 
-from services.audit.attributes import Comparison, Design, add_history
+from services.audit.attributes import Comparison, Design, add_history, describe_attribute
 from services.audit.observations import NO_DECLINES, Observations, Sample
 from services.audit.results import Finding, Verdict, count_offers, judge, judge_attribute, report_missing
 from services.audit.statistics import build_indicators, compute_log_probabilities, estimate_shortfall, fit_choices
@@ -91,7 +91,7 @@ class _DispatchModel:
         has_subject = np.bincount(self._sets, pair.subject.rows) > 0
         is_contest = has_subject & (np.bincount(self._sets, pair.reference.rows) > 0)
         if np.count_nonzero(is_contest) < MIN_CONTESTS:
-            return report_missing(f"competing couriers who differ in {name}")
+            return report_missing(f"competing couriers who differ in {describe_attribute(name)}")
 
         model = self._model
         utility = self._features @ (model.coefficients * (self._columns != name))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 
 import plotly.graph_objects as go
@@ -10,6 +10,7 @@ from plotly.subplots import make_subplots
 
 from dispatcher.core.money import get_minor_units_per_unit
 from services.analysis.page import CaptionedChart, Page, Row, Section
+from services.audit.attributes import describe_attribute
 from services.audit.description import SHARES, Description, Figures
 from services.audit.observations import format_counts
 from services.audit.results import Audit, Verdict, get_title
@@ -58,18 +59,33 @@ def label_audits(audits: Mapping[tuple[str, int], Audit]) -> dict[str, Audit]:
 
 def build_audit_page(name: str, audit: Audit) -> Page:
     """Build the one-page report for `gig audit`."""
-    found = {test: finding for test, finding in audit.findings.items() if finding.verdict is Verdict.FOUND}
-    headlines = [f"Found: {get_title(test).lower()}. {finding.summary}" for test, finding in found.items()]
+    facts = Section("Pay", PAY_NOTE, ("figure", "value"), list(map(Row, audit.description.list_facts())), is_text=True)
     notes = Section("Input", "", ("notes",), [Row((note,)) for note in audit.notes], is_text=True)
     return Page(
         title=f"Audit of {name}",
-        lead=f"{describe_input(audit)}. {PAY_NOTE}",
-        facts=audit.description.list_facts(),
+        lead=" ".join(summarise_findings(audit)),
+        facts=[("input", describe_input(audit))],
+        headlines=[facts],
         charts=[*_draw_description(audit.description), *draw_audits({"": audit})],
         sections=[*build_audit_sections(audit), *([notes] if audit.notes else [])],
         is_simulated=audit.is_simulated,
-        caveats=[*audit.description.warnings, *headlines],
+        caveats=audit.description.warnings,
     )
+
+
+def summarise_findings(audit: Audit) -> list[str]:
+    """Return a sentence for each difference in treatment that was found, and one about the other tests."""
+    counts = Counter(finding.verdict for finding in audit.findings.values())
+    found = {test: finding for test, finding in audit.findings.items() if finding.verdict is Verdict.FOUND}
+    sentences = [f"Found: {get_title(test).lower()}. {finding.summary}" for test, finding in found.items()]
+    if counts[Verdict.TOO_LITTLE_DATA] == counts.total():
+        return ["There is too little data to tell whether couriers are treated differently."]
+
+    return [
+        *sentences,
+        f"Of {counts.total()} tests for different treatment, {len(found)} found a difference,"
+        f" {counts[Verdict.NOT_FOUND]} found none, and {counts[Verdict.TOO_LITTLE_DATA]} had too little data.",
+    ]
 
 
 def describe_input(audit: Audit) -> str:
@@ -128,7 +144,7 @@ def _describe_models(audit: Audit) -> str:
         if controls:
             sentences.append(
                 f"The {model} model uses {finding.offers:,} offers, tests all attributes together and controls"
-                f" for {', '.join(controls)}."
+                f" for {', '.join(map(describe_attribute, controls))}."
             )
         if finding.excluded:
             sentences.append(f"Excluded from the {model} model: {format_counts(finding.excluded)}.")

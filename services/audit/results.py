@@ -9,7 +9,7 @@ from enum import StrEnum
 from typing import Any, Protocol
 
 from geo.units import Floats
-from services.audit.attributes import Comparison, Design
+from services.audit.attributes import Comparison, Design, describe_attribute
 from services.audit.description import Description
 from services.audit.observations import Sample
 from services.audit.statistics import Estimate
@@ -104,7 +104,8 @@ def judge_attribute(model: Model, name: str, tail: float) -> Finding:
     optional: list[Finding] = []
     for pair in pairs:
         if twin := design.find_confounder(name, pair, model.gram):
-            summary = f"The effect of {name} can't be separated from {twin}. Remove one and rerun the audit."
+            summary = f"The effect of {describe_attribute(name)} can't be separated from {describe_attribute(twin)}."
+            summary += " Remove one and rerun the audit."
             finding = Finding(Verdict.TOO_LITTLE_DATA, summary)
         else:
             finding = model.compare(name, pair, tail / len(pairs))
@@ -115,7 +116,7 @@ def judge_attribute(model: Model, name: str, tail: float) -> Finding:
     elif required:
         result = max(required, key=lambda finding: max(_get_bounds(finding)))
     else:
-        return report_missing(f"more offers to couriers who differ in {name}")
+        return report_missing(f"more offers to couriers who differ in {describe_attribute(name)}")
 
     if design.untested[name]:
         return replace(result, summary=f"{result.summary} Not compared: {', '.join(design.untested[name])}.")
@@ -134,7 +135,7 @@ def _get_bounds(finding: Finding) -> list[float]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Audit:
-    """The results of an audit. Printing it shows the pay statistics and one line per test.
+    """The results of an audit. Printing it shows one line per test, and the pay statistics.
 
     Attributes:
         description: Pay statistics for completed trips, which carry no verdict.
@@ -166,4 +167,4 @@ class Audit:
     def __str__(self) -> str:
         facts = [f"{label}: {text}" for label, text in self.description.list_facts()]
         tests = [f"{get_title(name)}: {finding.verdict}. {finding.summary}" for name, finding in self.findings.items()]
-        return "\n".join([*facts, *self.description.warnings, *tests, *self.notes])
+        return "\n".join([*tests, *facts, *self.description.warnings, *self.notes])

@@ -11,10 +11,18 @@ from load_tests.experiments.comparison import Findings
 from load_tests.experiments.design import Experiment
 from load_tests.experiments.reactions import find_reaction_warnings, find_varied_fields
 from load_tests.experiments.report import figures
-from load_tests.experiments.report.headlines import HEADLINES, build_main_sections, build_sections
+from load_tests.experiments.report.headlines import (
+    HEADLINES,
+    build_main_sections,
+    build_sections,
+    describe_findings,
+    list_change_lines,
+)
 from load_tests.traces.formats.parquet import METADATA_FILE, read_metadata
-from services.analysis.page import CaptionedChart, Page
+from services.analysis.page import CaptionedChart, Page, Row, Section
 from services.audit.report import build_audit_sections, draw_audits, label_audits
+
+METHOD = "Each policy gets the same day, people and random numbers, on the same market code that serves live."
 
 
 def build_report_page(experiment: Experiment, findings: Findings) -> Page:
@@ -38,10 +46,14 @@ def build_report_page(experiment: Experiment, findings: Findings) -> Page:
     audit_charts = draw_audits(audits, audit_colours) if audits else []
     audit_sections = [part for label, audit in audits.items() for part in build_audit_sections(audit, f" ({label})")]
 
+    changes = [Row((line,)) for line in list_change_lines(experiment, findings)]
+    change_sections = (
+        [Section("What the policies differ in", "", ("policy",), changes, is_text=True)] if changes else []
+    )
+
     return Page(
         title=f"{metadata.name}: {' and '.join(labels)}",
-        lead="The same day, the same people and the same random numbers under each policy, on the same market code"
-        " that serves live.",
+        lead=" ".join([*describe_findings(findings), METHOD]),
         facts=[
             ("trace", f"{metadata.name}: {metadata.source}"),
             ("window", findings.window["text"]),
@@ -51,7 +63,11 @@ def build_report_page(experiment: Experiment, findings: Findings) -> Page:
             ("requests refused", refusals or "none"),
             ("hash of all logs and measures", findings.sha256),
         ],
-        headlines=[*build_main_sections(experiment, findings), build_assumptions_section(findings.assumptions)],
+        headlines=[
+            *build_main_sections(experiment, findings),
+            *change_sections,
+            build_assumptions_section(findings.assumptions),
+        ],
         charts=[*_draw_intervals(findings, labels), *audit_charts, *_draw_charts(findings, labels)],
         sections=[*audit_sections, *all_measures],
         caveats=[f"Warning: {text}" for text in warnings],

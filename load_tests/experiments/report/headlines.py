@@ -10,10 +10,12 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from dispatcher.core.formatting import pluralise
+from dispatcher.measures.units import format_change
 from load_tests.experiments.assumptions import TITLE, format_assumptions
-from load_tests.experiments.comparison import Findings
+from load_tests.experiments.changes import describe_changes
+from load_tests.experiments.comparison import MIN_PAIRS, Findings, is_significant
 from load_tests.experiments.design import Experiment
-from load_tests.experiments.report.measure_rows import build_difference_rows, build_value_rows
+from load_tests.experiments.report.measure_rows import build_difference_rows, build_value_rows, format_measure
 from services.analysis.page import Row, Section
 
 HEADLINES = (
@@ -27,6 +29,7 @@ HEADLINES = (
     "late_share",
     "driven_km",
     "On-time rate: hit rate",
+    "online_hours",
     "Hourly earnings, online: mean",
     "Utilisation: all",
     "Unpaid time: all",
@@ -76,25 +79,39 @@ def render_headlines_html(experiment: Experiment, findings: Findings) -> str:
     )
 
 
+def format_daily_headlines(experiment: Experiment, findings: Findings, days: int) -> str:
+    """Format the mean effect over several days. ``findings`` has one day in the place of each seed."""
+    sections = build_main_sections(experiment, findings, "days")
+    tables = [
+        format_table(replace(section, title=f"{section.title}: mean of {pluralise(days, 'day')}"))
+        for section in sections
+    ]
+    note = "The interval reflects the variation between days, and a star marks one that excludes zero."
+    return "\n\n".join([*tables, "\n".join([*list_change_lines(experiment, findings), note])])
+
+
 def format_run_headlines(title: str, results: pa.Table, currency: str) -> str:
     """Format the headline table for a single run, such as a load test. ``results`` has the RESULTS schema."""
     section = _build_value_section(title, results.filter(_IS_HEADLINE & pc.field("value").is_valid()), currency)
     return format_table(_without_headings(replace(section, columns=("measure", "value"))))
 
 
-def build_main_sections(experiment: Experiment, findings: Findings) -> list[Section]:
+def build_main_sections(experiment: Experiment, findings: Findings, pairs: str = "seeds") -> list[Section]:
     """Build the same tables as ``build_sections``, but with only the headline measures."""
     results = findings.results.filter(_IS_HEADLINE & pc.field("value").is_valid())
     main = replace(findings, results=results, differences=findings.differences.filter(_IS_HEADLINE))
-    return list(map(_without_headings, build_sections(main, [variant.label for variant in experiment.variants])))
+    return list(map(_without_headings, build_sections(main, [variant.label for variant in experiment.variants], pairs)))
 
 
 def _without_headings(section: Section) -> Section:
     return replace(section, rows=[row for row in section.rows if row.cells])
 
 
-def build_sections(findings: Findings, labels: list[str]) -> list[Section]:
-    """Build a table comparing each policy with the baseline, or a table of values if there is only one policy."""
+def build_sections(findings: Findings, labels: list[str], pairs: str = "seeds") -> list[Section]:
+    """Build a table comparing each policy with the baseline, or a table of values if there is only one policy.
+
+    ``pairs`` says what the runs are paired by, for the rows that have too few for an interval.
+    """
     baseline = labels[0]
     if len(labels) == 1:
         return [_build_value_section(baseline, findings.results, findings.currency)]
@@ -105,7 +122,7 @@ def build_sections(findings: Findings, labels: list[str]) -> list[Section]:
             f"{label} compared with {baseline}",
             DIFFERENCES_TEXT,
             ("measure", baseline, label, "difference", "95 % interval"),
-            build_difference_rows(differences.filter(pl.col("policy") == label).to_dicts(), findings.currency),
+            build_difference_rows(differences.filter(pl.col("policy") == label).to_dicts(), findings.currency, pairs),
         )
         for label in labels[1:]
     ]
@@ -114,6 +131,33 @@ def build_sections(findings: Findings, labels: list[str]) -> list[Section]:
 def _build_value_section(label: str, results: pa.Table, currency: str) -> Section:
     means = pl.DataFrame(results).group_by("family", "measure", "unit", maintain_order=True).agg(pl.mean("value"))
     return Section(label, "Means over seeds.", ("measure", label), build_value_rows(means.to_dicts(), currency))
+
+
+def list_change_lines(experiment: Experiment, findings: Findings) -> list[str]:
+    """Return one line per variant that says how it differs from the baseline."""
+    baseline = experiment.variants[0].label
+    return [describe_changes(label, baseline, changes) for label, changes in findings.changes.items()]
+
+
+def describe_findings(findings: Findings) -> list[str]:
+    """Return one sentence per variant with the headline measures that clearly differ from the baseline."""
+    headlines = pl.DataFrame(findings.differences.filter(_IS_HEADLINE))
+    sentences = []
+    for (label, baseline), rows in headlines.group_by("policy", "baseline", maintain_order=True):
+        effects = [
+            f"{format_measure(row['measure'])} {format_change(row['difference'], row['unit'], findings.currency)}"
+            for row in rows.to_dicts()
+            if is_significant(row["low"], row["high"])
+        ]
+        if not rows["low"].count():
+            sentences.append(
+                f"There are too few seeds to tell the effect of {label} from chance: use {MIN_PAIRS} or more."
+            )
+        elif effects:
+            sentences.append(f"Compared with {baseline}, {label} clearly changes these: {'; '.join(effects)}.")
+        else:
+            sentences.append(f"Compared with {baseline}, {label} has no clear effect on the main measures.")
+    return sentences
 
 
 def _build_notes(experiment: Experiment, findings: Findings, mark: str) -> list[str]:
@@ -125,6 +169,7 @@ def _build_notes(experiment: Experiment, findings: Findings, mark: str) -> list[
         means += " Shares differ by percentage points (pt)."
 
     return [
+        *list_change_lines(experiment, findings),
         means,
         f"Window: {findings.window['text']}.",
         *(f"Requests refused, {reason}: {count:,}" for reason, count in findings.refused.items()),

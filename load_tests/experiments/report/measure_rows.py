@@ -23,9 +23,9 @@ def format_measure(key: str) -> str:
     return f"{name}: {label}" if label else name
 
 
-def build_difference_rows(differences: Iterable[dict[str, Any]], currency: str) -> list[Row]:
+def build_difference_rows(differences: Iterable[dict[str, Any]], currency: str, pairs: str = "seeds") -> list[Row]:
     """Build rows of differences from the baseline, grouped by family in catalogue order."""
-    return _group_by_family(differences, lambda row: _to_difference_row(row, currency))
+    return _group_by_family(differences, lambda row: _to_difference_row(row, currency, pairs))
 
 
 def build_value_rows(values: Iterable[dict[str, Any]], currency: str) -> list[Row]:
@@ -44,10 +44,10 @@ def _group_by_family(rows: Iterable[dict[str, Any]], to_row: Callable[[dict[str,
     return table
 
 
-def _to_difference_row(row: dict[str, Any], currency: str) -> Row:
+def _to_difference_row(row: dict[str, Any], currency: str, pairs: str) -> Row:
     means = (format_value(row[name], row["unit"], currency) for name in ("baseline_mean", "mean"))
     difference, low, high = (format_change(row[name], row["unit"], currency) for name in ("difference", "low", "high"))
-    interval = "too few seeds" if row["low"] is None else f"{low} to {high}"
+    interval = f"too few {pairs}" if row["low"] is None else f"{low} to {high}"
 
     cells = (format_measure(row["measure"]), *means, difference, interval)
     return Row(cells=cells, clear=is_significant(row["low"], row["high"]))

@@ -11,7 +11,7 @@ from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.log.files import open_log, read_log, write_event
 from dispatcher.market import Market, queries
 from dispatcher.measures import Window
-from dispatcher.policy.merging import write_changes
+from dispatcher.policy.merging import export_policy, write_changes
 from load_tests.simulation.replay.day import Day
 from load_tests.simulation.replay.outcome import Record, evaluate_measures
 from load_tests.simulation.replay.scenario import adapt_policy
@@ -26,7 +26,7 @@ def prepare_trace_flags(policy: str, day: Day, folder: Path) -> list[str]:
         PolicyError: The policy cannot be loaded or is incompatible with the trace.
     """
     original = policies.load(policy)
-    text = f'extends = "{policy}"\n' if policy in policies.preset_names() else Path(policy).read_text("utf-8-sig")
+    text = export_policy(policy)
     file = folder / "policy.toml"
     file.write_text(write_changes(text, original, adapt_policy(original, day.trace.metadata, day.travel)), "utf-8")
 

@@ -18,6 +18,8 @@ from load_tests.traces.formats import get_zone_name
 from load_tests.traces.reading import Trace
 
 EXAMPLE = "2025-05-16T18:00..2025-05-16T20:00"
+# The window that also covers the shifts before the first request and after the last.
+WHOLE_REPLAY = "all"
 
 
 class WindowData(TypedDict):
@@ -47,7 +49,7 @@ def parse_window(text: str | None, trace: Trace, policy: pb.Policy) -> Window | 
     """Parse a user-specified window, or return None if ``text`` is None.
 
     Args:
-        text: "START..END" in ISO 8601. An omitted bound is taken from the default window.
+        text: "START..END" in ISO 8601, or WHOLE_REPLAY. An omitted bound is taken from the default window.
         trace: The trace to replay.
         policy: The baseline policy. Times without a UTC offset are interpreted in its market's time zone.
 
@@ -57,6 +59,8 @@ def parse_window(text: str | None, trace: Trace, policy: pb.Policy) -> Window | 
     """
     if text is None:
         return None
+    if text == WHOLE_REPLAY:
+        return WHOLE_LOG
     if not isinstance(text, str) or text.count("..") != 1:
         raise ExperimentError(f"window must be a string such as {EXAMPLE}, not {text!r:.60}")
 

@@ -79,7 +79,7 @@ def show(
     as_markdown: Annotated[bool, typer.Option("--markdown", help="Print Markdown.")] = False,
     as_json: options.Json = False,
 ) -> None:
-    """Show the value and meaning of every policy parameter, and warn about expired or unconfirmed rates."""
+    """Show the value and meaning of every policy parameter, and warn about pay floors that need attention."""
     policy = _load_policy(name, server)
     if as_json:
         print(json.dumps(to_dict(policy)))
@@ -253,7 +253,7 @@ def _update_file(name: str, old: pb.Policy, new: pb.Policy, running: pb.Policy, 
     text = write_changes(Path(name).read_text("utf-8-sig"), old, new)
     written = pb.Policy()
     with suppress(PolicyError):
-        written = policies.parse(text, name, running)
+        written = policies.parse(text, name, running, Path(name))
 
     written.time_zone = new.time_zone
     if written != new:  # for example, pay floors can come from a statute instead of the file

@@ -233,7 +233,7 @@ def find_postponed_erasures(sources: OverviewSources) -> Iterator[pb.AttentionIt
 
 
 def find_rate_warnings(runtime: MarketRuntime) -> Iterator[pb.AttentionItem]:
-    """Yield an item, dated from the start of today, if any of the policy's rates are expired or unconfirmed."""
+    """Yield an item, dated from the start of today, if a pay floor is expired, unconfirmed or not yet in force."""
     zone = queries.time_zone(runtime.market)
     today = to_local_day(runtime.clock.now(), zone)
     if sentence := describe_doubtful_rates(queries.policy(runtime.market), str(today)):

@@ -23,12 +23,12 @@ from load_tests.experiments.calibration_fitting import (
     adapt_behaviour,
     choose_rates,
     choose_unseen_days,
-    find_full_days,
     fit_fleet,
     fit_policy,
     fit_rates,
     refit_legs,
 )
+from load_tests.experiments.days import find_full_days
 from load_tests.load_generator.playback.runner import check_playable
 from load_tests.simulation.behaviour import settings
 from load_tests.simulation.replay.day import prepare

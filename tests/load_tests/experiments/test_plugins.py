@@ -189,7 +189,7 @@ def test_a_matcher_that_cannot_be_copied_says_what_to_do(short_day_folder: Path)
         ("", "matcher=mine:f", "mine.py has no f"),
         ("", "matcher=yours:f", "module yours is not installed and was not found in"),
         ("", "matcher=mine.py:f", 'write "module:function"'),
-        ("", "match=mine:f", "'match' is not a plugin kind; choose from matcher, pricing"),
+        ("", "match=mine:f", "'match' is not a plugin kind or option; choose from matcher, pricing"),
     ],
 )
 def test_a_failing_plug_in_ends_the_command_with_a_message(here, short_day_folder, source, variant, message) -> None:

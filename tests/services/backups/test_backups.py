@@ -22,6 +22,7 @@ import pytest
 from prometheus_client import CollectorRegistry
 from typer.testing import CliRunner, Result
 
+from dispatcher import policy as policies
 from dispatcher.core.errors import RestoreUnfinished
 from dispatcher.log import proof_files
 from dispatcher.log.backup import BackupError
@@ -541,3 +542,15 @@ async def test_a_rehearsal_stays_out_of_the_real_backups_until_it_goes_live(site
 )
 def test_a_password_stays_off_the_command_line(dsn: str, url: str) -> None:
     assert split_password(dsn) == (url, "s@t")
+
+
+async def test_a_backup_stores_a_policy_without_the_file_that_it_extends(site: Site) -> None:
+    (site.root / "base.toml").write_text('extends = "plain"\nmatching.batch_window = "31s"', "utf-8")
+    (site.root / "market/own.toml").write_text('extends = "../base.toml"\nname = "own"', "utf-8")
+    settings = resolve({"policy": str(site.root / "market/own.toml")}, site.root / "market/gig.toml")
+    await writing.write_backup(site.backups, settings, site.dsn)
+    (site.root / "base.toml").unlink()
+
+    (copy,) = site.backups.rglob("own.toml")
+    policy = policies.load(str(copy))
+    assert (policy.name, policy.matching.batch_window.seconds) == ("own", 31)

@@ -1,0 +1,111 @@
+"""Choose the rates at which a replay applies a pay floor whose law did not exist on the trace's days."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from datetime import date
+
+from dispatcher import policy as policies
+from dispatcher.core.errors import PolicyError
+from dispatcher.core.messages import copy_message
+from dispatcher.core.time_zones import to_local_day
+from dispatcher.pricing.floors import AMOUNTS, find_doubtful_rates, find_start_day, get_rates_on
+from gig.v1 import pb
+from load_tests.simulation.replay.window import find_default_window, get_market_zone
+from load_tests.traces.reading import Trace
+
+# The options of a variant that change its policy, as in "fitted.toml+statute=nyc-tlc+rates_on=2024-03-01".
+POLICY_OPTIONS = ("statute", "rates_on")
+# Starts the source of a rate that was moved from its own date, so that the policy itself records the assumption.
+MOVED = "the rates of "
+
+
+def split_options(text: str) -> tuple[str, dict[str, str]]:
+    """Split a variant into its policy and its options. Raise PolicyError if an option is repeated."""
+    name, *parts = policies.VARIANT_OPTION.split(text)
+    options = dict(zip(parts[::2], parts[1::2], strict=True))
+    if 2 * len(options) < len(parts):
+        raise PolicyError(f"{text}: a policy can have only one plugin or option of each kind")
+    return name, options
+
+
+def load_variant_policy(text: str, running: pb.Policy | None = None) -> pb.Policy:
+    """Load a preset or a file with any of the POLICY_OPTIONS applied. Raise PolicyError."""
+    name, options = split_options(text)
+    if unknown := options.keys() - POLICY_OPTIONS:
+        raise PolicyError(f"{text}: only +statute= and +rates_on= are allowed here, not +{min(unknown)}=")
+
+    if "statute" in options:
+        policy = policies.load_with_statute(name, options["statute"], running)
+    else:
+        policy = policies.load(name, running)
+    if "rates_on" not in options:
+        return policy
+
+    try:
+        day = str(date.fromisoformat(options["rates_on"]))
+    except ValueError:
+        raise PolicyError(f"{text}: rates_on must be a date such as 2024-03-01") from None
+
+    dated_floors = [floor for floor in policy.floors if find_start_day(floor)]
+    if not dated_floors:
+        raise PolicyError(f"{text}: rates_on needs a pay floor with dated rates: add +statute=NAME")
+    if day < (start_day := min(map(find_start_day, dated_floors))):
+        raise PolicyError(f"{text}: there are no rates on {day}; the first are of {start_day}")
+
+    for floor in dated_floors:
+        _move_rates(floor, day)
+    return policy
+
+
+def find_trace_days(trace: Trace, policy: pb.Policy) -> tuple[str, str]:
+    """Return the first and the last local date of a trace's requests, in ISO 8601."""
+    window = find_default_window(trace)
+    zone = get_market_zone(trace, policy)
+    return str(to_local_day(window.start_us, zone)), str(to_local_day(window.end_us, zone))
+
+
+def use_nearest_rates(policy: pb.Policy, last_day: str, logged: Collection[pb.PayFloor] = ()) -> pb.Policy:
+    """Return a copy of the policy. If its dated floors all start after ``last_day``, their first rates always apply.
+
+    Floors among ``logged`` keep their dates, because they describe what really happened.
+    """
+    result = copy_message(policy)
+    dated_floors = [floor for floor in result.floors if find_start_day(floor) and floor not in logged]
+    if all(find_start_day(floor) > last_day for floor in dated_floors):
+        for floor in dated_floors:
+            # A law's amounts can have different first days, so wait until all of them have a rate.
+            days = ([rate.first_day for rate in floor.rates if rate.HasField(name)] for name in AMOUNTS)
+            _move_rates(floor, max(min(amount_days, default="") for amount_days in days))
+    return result
+
+
+def _move_rates(floor: pb.PayFloor, day: str) -> None:
+    """Replace a floor's rates with an undated copy of those that are in force on ``day``."""
+    rates = get_rates_on(floor, day)
+    amounts = {name: getattr(rate, name) for name, rate in rates.items()}
+    is_verified = all(rate.verified for rate in rates.values())
+    del floor.rates[:]
+    floor.rates.add(source=MOVED + day, verified=is_verified, **amounts)
+
+
+def describe_floor_rates(label: str, policy: pb.Policy, first_day: str, last_day: str) -> Iterator[str]:
+    """Yield an assumption for each way in which a policy's floors lack their own rates between two days."""
+    moved = {rate.source: None for floor in policy.floors for rate in floor.rates if rate.source.startswith(MOVED)}
+    if moved:
+        days = f"on {first_day}" if first_day == last_day else f"from {first_day} to {last_day}"
+        yield (
+            f"Pay floor: {label} applies {' and '.join(moved)} to work {days}, without allowing for inflation. Pay"
+            " depends on this. Choose another date by adding +rates_on=YYYY-MM-DD to the policy."
+        )
+
+    for start_day in dict.fromkeys(map(find_start_day, policy.floors)):
+        if start_day > first_day:
+            yield (
+                f"Pay floor: {label} has one that is not in force before {start_day}, and pays nothing until then. To"
+                f" apply it throughout, add +rates_on={start_day} to the policy."
+            )
+
+    doubtful_rates = find_doubtful_rates(policy.floors, last_day)
+    for day in dict.fromkeys(rate.row.last_day for rate in doubtful_rates if rate.is_expired):
+        yield f"Pay floor: {label} keeps its rates of {day} after that day, because no later ones are known."
