@@ -15,6 +15,7 @@ from dispatcher.core.times import SECOND
 from geo.units import Bools, Floats, Ints
 from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import TIME, Tally
+from services.runtime.notations import fold_keyword
 from services.runtime.progress import ProgressCallback
 
 # The exceptions that pyarrow raises for an unreadable table. UnicodeDecodeError covers text that is not UTF-8.
@@ -34,11 +35,6 @@ MAX_COURIER_SPEED_MPS = 60.0
 # The largest plausible amount of money in minor units.
 MAX_AMOUNT_MINOR = 2**31 - 1
 NUMBER = r"^[+-]?(\d+(\.\d*)?|\.\d+)([eE][+-]?\d+)?$"
-# A number with commas as thousands separators.
-THOUSANDS = r"^[+-]?\d{1,3}(,\d{3})+(\.\d*)?$"
-DOLLARS = r"^([+-]?)\s*\$\s*"
-CURRENCY_OR_SPACE = r"[\p{Sc}\p{Z}'’]|\b[A-Z]{3}\b"
-DECIMAL_COMMA = r"^[+-]?(\d+|\d{1,3}(\.\d{3})+),\d{1,2}$"
 NUMBERS = (pa.types.is_integer, pa.types.is_floating, pa.types.is_boolean, pa.types.is_decimal)
 TIMES = (pa.types.is_timestamp,)
 TEXTS = (pa.types.is_string, pa.types.is_large_string)
@@ -124,14 +120,12 @@ def to_utc_us(column: pa.ChunkedArray) -> Ints:
 
 
 def to_floats(column: pa.ChunkedArray) -> Floats:
-    """Convert a numeric or string column to floats, with NaN for nulls and unparsable strings.
+    """Convert a column of numbers, or of strings in plain notation, to floats. Nulls and other strings become NaN.
 
-    Strings may use commas as thousands separators. Raises TraceError for any other column type.
+    Raises TraceError for any other column type.
     """
-    if _is_text(column):
+    if is_text(column):
         column = pc.utf8_trim_whitespace(column)
-        without_commas = pc.replace_substring(column, ",", "")
-        column = pc.if_else(pc.match_substring_regex(column, THOUSANDS), without_commas, column)
         column = pc.if_else(pc.match_substring_regex(column, NUMBER), column, None)
     elif not any(kind(column.type) for kind in NUMBERS):
         raise TraceError(f"expected a column of numbers, got {column.type}")
@@ -139,35 +133,29 @@ def to_floats(column: pa.ChunkedArray) -> Floats:
     return np.asarray(column.cast(pa.float64(), safe=False).fill_null(np.nan), np.float64)
 
 
-def parse_degrees(column: pa.ChunkedArray) -> Floats:
-    """Parse a string column of coordinates like ``to_floats``, but treat commas as decimal separators."""
-    return to_floats(pc.replace_substring(column, ",", "."))
+def fold_keywords(column: pa.ChunkedArray, known: Collection[str], name: str, tally: Tally) -> pa.ChunkedArray:
+    """Convert a column of keywords to lower case and their usual spelling, and count unknown ones in ``tally``."""
+    counts = column.drop_null().value_counts().to_pylist()
+    folded = {row["values"]: fold_keyword(row["values"]) for row in counts}
+    unknown = [row for row in counts if folded[row["values"]] not in known]
+    if unknown:
+        examples = ", ".join(sorted(repr(row["values"][:40]) for row in unknown[:3]))
+        tally.note(f"{name}: {examples} is not one of {', '.join(known)}", sum(row["counts"] for row in unknown))
 
-
-def parse_dollars(column: pa.ChunkedArray) -> Floats:
-    """Parse a column of amounts like ``to_floats``, but allow a leading dollar sign."""
-    if _is_text(column):
-        column = pc.replace_substring_regex(pc.utf8_trim_whitespace(column), DOLLARS, r"\1")
-    return to_floats(column)
-
-
-def parse_amounts(column: pa.ChunkedArray) -> Floats:
-    """Parse spreadsheet-style amounts such as "1.234,50 €" or "CHF 12.50". Unparsable strings become NaN."""
-    column = pc.replace_substring_regex(column, CURRENCY_OR_SPACE, "")
-    with_point = pc.replace_substring(pc.replace_substring(column, ".", ""), ",", ".")
-    return to_floats(pc.if_else(pc.match_substring_regex(column, DECIMAL_COMMA), with_point, column))
+    keywords = pa.array(list(folded.values()), pa.string())
+    return pc.take(keywords, pc.index_in(column, pa.array(list(folded), column.type)))
 
 
 def note_unreadable(column: pa.ChunkedArray, numbers: Floats, name: str, tally: Tally) -> None:
     """Count non-numeric strings in ``tally``. ``numbers`` is the parsed column, with NaN for invalid cells."""
-    if _is_text(column):
+    if is_text(column):
         has_text = pc.not_equal(pc.utf8_trim_whitespace(column), "").fill_null(False).to_numpy()
         tally.note(f"{name}: not a number, ignored", int((has_text & np.isnan(numbers)).sum()))
 
 
 def note_unknown_notation(column: pa.ChunkedArray, times_us: Ints, tally: Tally, advice: str = "") -> None:
     """Count unparsable timestamps in ``tally``, quoting an example. ``times_us`` is the parsed column."""
-    if not _is_text(column):
+    if not is_text(column):
         return
 
     texts = column.filter(times_us == MISSING_US).drop_null()
@@ -179,7 +167,8 @@ def note_unknown_notation(column: pa.ChunkedArray, times_us: Ints, tally: Tally,
     tally.note(earlier_note or f"{prefix} {texts[0].as_py()[:40]!r}{advice}", len(texts))
 
 
-def _is_text(column: pa.ChunkedArray) -> bool:
+def is_text(column: pa.ChunkedArray) -> bool:
+    """Return whether a column contains strings."""
     return any(kind(column.type) for kind in TEXTS)
 
 
@@ -217,7 +206,7 @@ def find_valid_rows(rows: int, reasons: Iterable[tuple[str, Any]], tally: Tally)
 
 def parse_cents(column: pa.ChunkedArray, name: str, tally: Tally) -> pa.Array:
     """Convert a column of dollars to cents. Unparsable or impossible amounts become null and are counted."""
-    amounts = parse_dollars(column)
+    amounts = to_floats(column)
     note_unreadable(column, amounts, name, tally)
     return to_minor_units(amounts, name, tally)
 

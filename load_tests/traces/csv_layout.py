@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 import tomllib
-from collections.abc import Collection, Mapping
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Literal
@@ -14,11 +15,15 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pydantic import BaseModel, ConfigDict, Field, field_validator
 
-from geo.units import Ints
-from load_tests.traces.csv_tables import normalise_name
+from dispatcher.core.toml_files import decode_toml
+from load_tests.traces.csv_tables import find_encoding, has_semicolons, normalise_name
 from load_tests.traces.errors import TraceError, wrap_settings_errors
-from load_tests.traces.schema import REQUESTS, SHIFTS
-from load_tests.traces.time_columns import parse_iso_times
+from load_tests.traces.number_columns import LAYOUT_ADVICE, NumberReader
+from load_tests.traces.schema import REQUESTS, SHIFTS, Tally
+from load_tests.traces.time_columns import DateOrder
+from load_tests.traces.written_times import TimeReader
+from office.addresses.parsing import get_zone_country
+from services.runtime.csv_files import get_code_page
 
 # Maps columns of amounts in major currency units, such as "12,50 €", to the schema columns that they populate.
 AMOUNTS = {name: f"recorded_{name}_minor" for name in ("fare", "pay", "tip")}
@@ -26,22 +31,85 @@ AMOUNTS = {name: f"recorded_{name}_minor" for name in ("fare", "pay", "tip")}
 Origin = str | Annotated[list[str], Field(min_length=1)]
 
 
-class Layout(BaseModel):
-    """Describes how to read a CSV file. The defaults suit a file that already uses the schema's column names.
+class Notation(BaseModel):
+    """How a table's cells are written, for whatever cannot be detected.
 
     Attributes:
+        encoding: The encoding of the text, such as "cp1250".
+        decimal_separator: Decides whether 1.200 is 1.2 or 1200.
+        day_first: Decides whether 3/4/2026 is in April or in March.
         time_zone: The time zone for timestamps that do not specify one.
         time_format: A ``strptime`` format for timestamps that are not in ISO 8601.
         currency: The currency of all amounts.
+    """
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+    encoding: str | None = None
+    decimal_separator: Literal[".", ","] | None = None
+    day_first: bool | None = None
+    time_zone: ZoneInfo | None = None
+    time_format: str | None = None
+    currency: Annotated[str, Field(pattern="^[A-Z]{3}$")] = ""
+
+    @field_validator("encoding")
+    @classmethod
+    def _validate_encoding(cls, name: str) -> str:
+        try:
+            "a".encode(name)
+        except LookupError:
+            raise ValueError('must be an encoding such as "utf-8" or "cp1250"') from None
+        return name
+
+    def find_encoding(self, path: Path) -> str:
+        """Return the stated encoding, or detect it with the help of the time zone's country."""
+        country = get_zone_country(self.time_zone) if self.time_zone else None
+        return self.encoding or find_encoding(path, country and get_code_page(country))
+
+    def build_number_reader(
+        self, path: Path, batches: Callable[[], Iterable[pa.Table]], numbers: Collection[str], amounts: Collection[str]
+    ) -> NumberReader:
+        """Return the reader for a table's numbers. ``batches`` reads the table, with the layout's column names."""
+        degrees = [name for name in numbers if name.endswith(("latitude", "longitude"))]
+        return NumberReader(
+            origin=path,
+            batches=batches,
+            numbers=numbers,
+            amounts=amounts,
+            degrees=degrees,
+            currency=self.currency,
+            stated=self.decimal_separator,
+            has_semicolons=has_semicolons(path),
+            advice=LAYOUT_ADVICE,
+        )
+
+    def build_time_reader(
+        self, path: Path, batches: Callable[[], Iterable[pa.Table]], origins: Mapping[str, Origin], tally: Tally
+    ) -> TimeReader:
+        """Return the reader for a table's times. ``batches`` reads its time columns, mapped from ``origins``."""
+        day_first = self.day_first
+        if day_first is None and (match := re.match(r"[^%]*%([dm])", self.time_format or "")):
+            day_first = match[1] == "d"
+
+        uses = Counter(normalise_name(part) for origin in origins.values() for part in list_parts(origin))
+        joined = {name: origin for name, origin in origins.items() if len(list_parts(origin)) > 1}
+        return TimeReader(
+            order=DateOrder(path, batches, day_first, tally, "set day_first = true or false in the layout file"),
+            zone=self.time_zone,
+            notation=self.time_format,
+            shared_dates=[name for name, parts in joined.items() if uses[normalise_name(parts[0])] > 1],
+        )
+
+
+class Layout(Notation):
+    """Describes how to read a CSV file. The defaults suit a file that already uses the schema's column names.
+
+    Attributes:
         kind: The job kind for requests that do not specify one.
         columns: Maps the schema's request columns to the file's column names.
         shift_columns: Maps the schema's shift columns to the column names in the shifts file.
     """
 
-    model_config = ConfigDict(extra="forbid", frozen=True)
-
-    time_zone: ZoneInfo | None = None
-    time_format: str | None = None
     currency: Annotated[str, Field(pattern="^[A-Z]{3}$")] = "USD"
     kind: Literal["ride", "delivery"] = "ride"
     columns: dict[str, Origin] = {}
@@ -70,10 +138,6 @@ class Layout(BaseModel):
     def _validate_shift_columns(cls, columns: dict[str, Origin]) -> dict[str, Origin]:
         return _require_known_columns(columns, SHIFTS.names)
 
-    def parse_times(self, column: pa.ChunkedArray) -> Ints:
-        """Parse a column of timestamps into UTC microseconds, with MISSING_US for unparsable values."""
-        return parse_iso_times(column, self.time_zone, self.time_format)
-
 
 def _require_known_columns(columns: dict[str, Origin], names: list[str]) -> dict[str, Origin]:
     unknown = [name for name in columns if name not in names]
@@ -94,7 +158,7 @@ def read_layout(path: Path) -> Layout:
         return Layout()
 
     with wrap_settings_errors(file):
-        return Layout.model_validate(tomllib.loads(file.read_text("utf-8-sig")))
+        return Layout.model_validate(tomllib.loads(decode_toml(file.read_bytes())))
 
 
 def find_unread_columns(table: pa.Table, known: Collection[str], origins: Mapping[str, Origin]) -> list[str]:

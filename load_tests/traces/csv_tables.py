@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import codecs
+import io
 import re
 import unicodedata
 import weakref
@@ -15,14 +17,12 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.csv as pa_csv
 
-from load_tests.traces.columns import ARROW_ERRORS, THOUSANDS
+from load_tests.traces.columns import ARROW_ERRORS
 from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import Tally
 from services.runtime.csv_files import SEPARATORS, Header, detect_encoding, find_header, open_as_text
 from services.runtime.progress import ProgressCallback
 
-COMMA_NUMBER = r"^\s*[+-]?\d+,\d+\s*$"
-POINT_NUMBER = r"^\s*[+-]?\d+\.\d+\s*$"
 SUFFIXES = (".csv", ".tsv", ".txt")
 # The number of rows after the header that ``_count_surplus_columns`` inspects.
 SAMPLE_ROWS = 20
@@ -41,14 +41,31 @@ def is_csv(path: Path) -> bool:
     return path.suffix.lower() in SUFFIXES
 
 
-def read_csv_names(path: Path) -> list[str]:
+def read_csv_names(path: Path, encoding: str | None = None) -> list[str]:
     """Return a CSV file's column names, lower-cased and with underscores for spaces, or [] if it has no header."""
-    header, _ = _read_head(path)
+    header, _ = _read_head(path, encoding)
     return [normalise_name(name) for name in header.names] if header else []
 
 
-def read_csv_batches(path: Path, report: ProgressCallback, tally: Tally | None = None) -> Iterator[pa.Table]:
-    """Yield batches of string columns, named as in ``read_csv_names``. Empty cells become null.
+def has_semicolons(path: Path) -> bool:
+    """Return whether a file is a CSV file that is separated by semicolons."""
+    header = _read_head(path)[0] if is_csv(path) else None
+    return header is not None and header.separator == ";"
+
+
+def find_encoding(path: Path, code_page: str | None = None) -> str:
+    """Detect a file's encoding as ``detect_encoding`` does. Raise TraceError if the file cannot be opened."""
+    try:
+        with path.open("rb") as stream:
+            return detect_encoding(stream, code_page)
+    except OSError as error:
+        raise TraceError(f"{path}: cannot be read: {error.strerror}") from error
+
+
+def read_csv_batches(
+    path: Path, report: ProgressCallback, tally: Tally | None = None, encoding: str | None = None
+) -> Iterator[pa.Table]:
+    """Yield batches of string columns, named as in ``read_csv_names``. Cells are trimmed, and empty ones are null.
 
     The separator may be a comma, semicolon, tab or vertical bar. Unnamed columns are named after their position.
     Rows in which every cell is empty are skipped.
@@ -57,14 +74,16 @@ def read_csv_batches(path: Path, report: ProgressCallback, tally: Tally | None =
         path: The file to read.
         report: Called for each batch.
         tally: Counts the rows that are dropped for having more or fewer columns than the header.
+        encoding: The file's encoding, which is detected by default.
 
     Raises:
         TraceError: The file cannot be read, it has an unclosed quote, or a row has the wrong number of columns and no
             ``tally`` was given.
     """
-    header, rows = _read_head(path)
+    encoding = encoding or find_encoding(path)
+    header, rows = _read_head(path, encoding)
     if header is None:
-        raise TraceError(f"{path}: has no header line in UTF-8, UTF-16 or Windows-1252")
+        raise TraceError(f"{path}: has no header line")
 
     separator = header.separator
     names = [normalise_name(name) for name in header.names]
@@ -81,6 +100,8 @@ def read_csv_batches(path: Path, report: ProgressCallback, tally: Tally | None =
 
     def drop_or_refuse(row: pa_csv.InvalidRow) -> str:
         number = row.number - header.end
+        if not row.text.replace(separator, "").strip():
+            return "skip"
         if "\n" in row.text.strip():
             row_errors.append(f"row {number}: {UNCLOSED_QUOTE}")
             return "error"
@@ -95,9 +116,6 @@ def read_csv_batches(path: Path, report: ProgressCallback, tally: Tally | None =
     callback_ref = weakref.ref(drop_or_refuse)
     file = None
     try:
-        with path.open("rb") as stream:
-            encoding = detect_encoding(stream, needs_mark=True)
-
         # Transcoding to UTF-8 can triple the size of the text.
         block_size = min(BLOCK_BYTES, 3 * path.stat().st_size + 1)
         file = pa_csv.open_csv(
@@ -110,7 +128,7 @@ def read_csv_batches(path: Path, report: ProgressCallback, tally: Tally | None =
                 use_threads=False,
                 # Decode the text before Arrow parses it. With plain "utf8", Arrow skips decoding, and then prints an
                 # error for any row that has too many columns and is not valid UTF-8.
-                encoding=encoding,
+                encoding="utf-8-sig" if codecs.lookup(encoding).name == "utf-8" else encoding,
             ),
             parse_options=pa_csv.ParseOptions(
                 delimiter=separator, newlines_in_values=True, invalid_row_handler=drop_or_refuse
@@ -123,12 +141,13 @@ def read_csv_batches(path: Path, report: ProgressCallback, tally: Tally | None =
                 last_value = batch.columns[-1][-1].as_py() or ""
             rows_read += batch.num_rows
             report(None)
-            table = _drop_empty_rows(pa.Table.from_batches([batch]))
-            yield table if separator == "," else _replace_decimal_commas(table)
+            yield _drop_empty_rows(pa.table(list(map(_trim_cells, batch.columns)), names=names))
 
         if "\n" in last_value.strip() and not _ends_with_quote(path):
             raise TraceError(f"{path}, row {rows_read}: {UNCLOSED_QUOTE}")
-    except (*ARROW_ERRORS, UnicodeError) as error:
+    except UnicodeError as error:
+        raise TraceError(f"{path}: is not all in the encoding {encoding}: save it as UTF-8") from error
+    except ARROW_ERRORS as error:
         if row_errors:
             raise TraceError(f"{path}, {row_errors[0]}") from None
         raise TraceError(
@@ -174,32 +193,23 @@ def _count_surplus_columns(rows: list[str], separator: str, header_width: int) -
     return 0
 
 
-def _replace_decimal_commas(table: pa.Table) -> pa.Table:
-    """Replace decimal commas with points. Such commas can occur whenever the separator is not a comma.
-
-    If the table also uses decimal points, skip any column whose commas could all be thousands separators, as in 1,234.
-    """
-    has_points = any(pc.any(pc.match_substring_regex(column, POINT_NUMBER)).as_py() for column in table.columns)
-
-    columns = []
-    for column in table.columns:
-        has_comma = pc.match_substring_regex(column, COMMA_NUMBER)
-        if has_points and pc.all(pc.match_substring_regex(column.filter(has_comma), THOUSANDS)).as_py():
-            columns.append(column)
-        else:
-            columns.append(pc.if_else(has_comma, pc.replace_substring(column, ",", "."), column))
-
-    return pa.table(columns, names=table.column_names)
+def _trim_cells(column: pa.Array) -> pa.Array:
+    trimmed = pc.utf8_trim_whitespace(column)
+    has_blanks = pc.min(pc.binary_length(trimmed)).as_py() == 0
+    return pc.if_else(pc.equal(trimmed, ""), None, trimmed) if has_blanks else trimmed
 
 
-def _read_head(path: Path) -> tuple[Header | None, list[str]]:
+def _read_head(path: Path, encoding: str | None = None) -> tuple[Header | None, list[str]]:
     """Return the header (None if the file cannot be read) and the first non-empty lines after it."""
-    with suppress(OSError, UnicodeError), open_as_text(path.open("rb"), needs_mark=True) as file:
-        all_lines = iter(lambda: file.readline(MAX_HEADER_LENGTH), "")
-        lines = list(islice(all_lines, MAX_PREAMBLE_LINES + SAMPLE_ROWS))
+    with suppress(OSError, UnicodeError), path.open("rb") as stream:
+        encoding = encoding or detect_encoding(io.BytesIO(stream.read(MAX_HEADER_LENGTH)))
+        stream.seek(0)
+        with open_as_text(stream, encoding) as file:
+            all_lines = iter(lambda: file.readline(MAX_HEADER_LENGTH), "")
+            lines = list(islice(all_lines, MAX_PREAMBLE_LINES + SAMPLE_ROWS))
         if header := find_header(lines[:MAX_PREAMBLE_LINES]):
             rows = (row.rstrip("\r\n") for row in lines[header.end : header.end + SAMPLE_ROWS])
-            return header, [row for row in rows if row]
+            return header, [row for row in rows if row.strip()]
 
     return None, []
 

@@ -19,7 +19,7 @@ from geo.travel.models import great_circle_m
 from geo.units import Floats
 from load_tests.traces.columns import get_places, to_floats
 from load_tests.traces.schema import WINDOWS
-from load_tests.traces.source import TraceSource
+from load_tests.traces.source import TraceMetadata, TraceSource
 
 # --- Warnings about positions
 
@@ -148,7 +148,7 @@ def describe(source: TraceSource, zones: Box | None = None) -> dict[str, Any]:
 
         if source.metadata.plane is None:
             implausible.update(_count_implausible(table, positions))
-        for name, values in _get_recorded_values(table, source.metadata.currency).items():
+        for name, values in _get_recorded_values(table, source.metadata).items():
             recorded.setdefault(name, []).append(values.astype(np.float32))
 
         trip_hours += _seconds_between(table["recorded_pickup_time"], table["recorded_dropoff_time"]).sum() / 3600
@@ -236,16 +236,21 @@ def _count_implausible(table: pa.Table, positions: Floats) -> Counter[str]:
     return +counts  # Unary plus drops zero counts.
 
 
-def _get_recorded_values(table: pa.Table, currency: str) -> dict[str, Floats]:
+def _get_recorded_values(table: pa.Table, metadata: TraceMetadata) -> dict[str, Floats]:
     """Return the non-null recorded values, keyed by label."""
+    trip_s = _seconds_between(table["recorded_pickup_time"], table["recorded_dropoff_time"])
     recorded = {
         "wait for the pickup, s": _seconds_between(table["request_time"], table["recorded_pickup_time"]),
         "wait at the pickup, s": _seconds_between(table["recorded_arrive_time"], table["recorded_pickup_time"]),
-        "trip, s": _seconds_between(table["recorded_pickup_time"], table["recorded_dropoff_time"]),
+        "trip, s": trip_s[trip_s >= 0],
         "distance, m": table["recorded_distance_m"].drop_null().to_numpy(),
     }
     for name in AMOUNTS:
-        recorded[name] = table[f"recorded_{name}_minor"].drop_null().to_numpy() / get_minor_units_per_unit(currency)
+        recorded[name] = table[f"recorded_{name}_minor"].drop_null().to_numpy() / get_minor_units_per_unit(
+            metadata.currency
+        )
+    if not metadata.waits_recorded:
+        del recorded["wait for the pickup, s"]
 
     return {name: values for name, values in recorded.items() if values.size}
 

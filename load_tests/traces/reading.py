@@ -12,6 +12,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from load_tests.traces.checks import clear_impossible_amounts, drop_repeated_shifts, find_invalid_shift_values
+from load_tests.traces.columns import fold_keywords
 from load_tests.traces.csv_layout import layout_path
 from load_tests.traces.csv_tables import MAX_HEADER_LENGTH, is_csv, read_csv_names
 from load_tests.traces.errors import TraceError
@@ -28,6 +29,7 @@ MAX_TIME = datetime(2190, 1, 1, tzinfo=UTC)
 YEARS = f"from {MIN_TIME.year} to {MAX_TIME.year - 1}"
 # The magic numbers of gzip, zip, zstd, bzip2 and xz files.
 COMPRESSED = (b"\x1f\x8b", b"PK\x03\x04", b"\x28\xb5\x2f\xfd", b"BZh", b"\xfd7zXZ")
+STATES = ("completed", "cancelled", "expired", "failed")
 WORKBOOKS = (".xlsx", ".xlsm", ".xls", ".ods", ".numbers")
 
 
@@ -127,7 +129,9 @@ def open_trace(
     source = find_format(path, format_name).open(path, options, report)
     source.batches = _drop_impossible_times(source.batches, source.tally)
     source.batches = _filter_time_range(source.batches, options, source.tally)
-    source.batches = (clear_impossible_amounts(table, source.tally) for table in source.batches)
+    source.batches = (
+        _fold_states(clear_impossible_amounts(table, source.tally), source.tally) for table in source.batches
+    )
 
     source.shifts = partial(_read_usable_shifts, source.shifts, options, source.tally)
     source.stops = partial(read_valid_stops, source.stops, _is_storable)
@@ -177,6 +181,11 @@ def _drop_impossible_times(batches: Iterator[pa.Table], tally: Tally) -> Iterato
             requests = remaining
 
         yield requests
+
+
+def _fold_states(requests: pa.Table, tally: Tally) -> pa.Table:
+    states = fold_keywords(requests["recorded_state"], STATES, "recorded_state", tally)
+    return requests.set_column(requests.schema.get_field_index("recorded_state"), "recorded_state", states)
 
 
 def _read_usable_shifts(read_shifts: Callable[[], pa.Table], options: ReadOptions, tally: Tally) -> pa.Table:
@@ -271,7 +280,7 @@ def _find_encoding_problem(path: Path) -> str:
     names = read_csv_names(path)
     is_garbled = "\ufffd" in "".join(names) or not any(name.isprintable() for name in names)
     if is_csv(path) and is_garbled:
-        return "the file has no header line in UTF-8, UTF-16 or Windows-1252: save it as UTF-8"
+        return "the file has no readable header line: save it as UTF-8"
     return ""
 
 

@@ -34,6 +34,7 @@ from geo.zones.polygons import build_polygons
 from load_tests.traces.columns import to_floats
 from load_tests.traces.csv_tables import read_csv_batches
 from load_tests.traces.errors import TraceError
+from load_tests.traces.number_columns import NumberReader
 from services.runtime.progress import ignore_progress
 
 UNKNOWN_ZONE = -1
@@ -343,7 +344,10 @@ def _draw_around_centroids(batches: list[pa.Table], rng: np.random.Generator) ->
     if not any(batch.num_rows for batch in batches):
         raise TraceError("has no zones")
 
-    table = pa.concat_tables(batches)
+    numbers = NumberReader(
+        origin="zones", batches=lambda: batches, numbers=["radius_m"], degrees=["latitude", "longitude"]
+    )
+    table = numbers.normalise(pa.concat_tables(batches))
     names = table.column_names
     id_column = names[_find_id_column(names)]
     for name in ("latitude", "longitude"):

@@ -23,36 +23,35 @@ class OrderReader:
         self._process = WarmProcess()
         self._limit_s = limit_s
         # Cache the last result, because each page of an import resends the whole file.
-        self._last_read: tuple[bytes, Naming | None, OrderList] | None = None
+        self._last_read: tuple[tuple[bytes, Naming | None, str | None], OrderList] | None = None
 
     def close(self) -> None:
         self._process.close()
 
-    async def read(self, content: bytes, naming: Naming | None = None) -> OrderList:
+    async def read(self, content: bytes, naming: Naming | None = None, country: str | None = None) -> OrderList:
         """Read the orders in a file, raising InvalidField if it is unusable or takes too long to parse."""
         if len(content) <= MAX_INLINE_BYTES and not content.startswith(ZIP_MAGIC):
-            return read_orders(content, naming)
+            return read_orders(content, naming, country)
 
-        if self._last_read is not None:
-            last_content, last_naming, orders = self._last_read
-            if last_content == content and last_naming == naming:
-                return orders
+        arguments = (content, naming, country)
+        if self._last_read is not None and self._last_read[0] == arguments:
+            return self._last_read[1]
 
         try:
-            orders = await self._process.run(_read_with_cpu_limit, content, naming, self._limit_s)
+            orders = await self._process.run(_read_with_cpu_limit, *arguments, self._limit_s)
         except BrokenExecutor:
             raise build_unreadable_error(
                 "took too long to read: copy the orders into a new file, or save it as CSV"
             ) from None
 
-        self._last_read = (content, naming, orders)
+        self._last_read = (arguments, orders)
         return orders
 
 
-def _read_with_cpu_limit(content: bytes, naming: Naming | None, limit_s: float) -> OrderList:
+def _read_with_cpu_limit(content: bytes, naming: Naming | None, country: str | None, limit_s: float) -> OrderList:
     """Read the orders in a file. The OS kills this process if it exceeds the CPU time limit."""
     signal.setitimer(signal.ITIMER_PROF, limit_s)
     try:
-        return read_orders(content, naming)
+        return read_orders(content, naming, country)
     finally:
         signal.setitimer(signal.ITIMER_PROF, 0)

@@ -14,8 +14,9 @@ from typing import Any, NamedTuple
 from xml.etree.ElementTree import Element
 
 from dispatcher.core.errors import InvalidField
+from dispatcher.core.formatting import shorten_for_error
 from office.imports.number_formats import format_cell_value
-from services.runtime.csv_files import detect_separator, open_as_text
+from services.runtime.csv_files import detect_encoding, detect_separator, get_code_page, open_as_text
 
 # Only this much of a sheet is read, because it may have formatted but empty cells far beyond its content.
 MAX_SHEET_ROWS = 5_000
@@ -64,12 +65,13 @@ class Sheet:
     hidden_columns: set[int] = field(default_factory=set)
 
 
-def read_sheet(content: bytes, is_header: Callable[[Sequence[str]], bool]) -> Sheet:
+def read_sheet(content: bytes, is_header: Callable[[Sequence[str]], bool], country: str | None = None) -> Sheet:
     """Read a file's header and the non-empty rows below it. If no header is found, the sheet has no rows.
 
     Args:
         content: A CSV or XLSX file.
         is_header: Returns whether a row's values are the header.
+        country: The market's country, whose Windows encoding a CSV file may use.
 
     Raises:
         InvalidField: The file is corrupt, too large or in an unsupported format.
@@ -78,13 +80,17 @@ def read_sheet(content: bytes, is_header: Callable[[Sequence[str]], bool]) -> Sh
         raise build_unreadable_error("is an XLS file or is password-protected: save it as unprotected XLSX or CSV")
 
     if content.startswith(ZIP_MAGIC):
-        sheet = _read_workbook(content)
-    else:
-        sheet = Sheet({})
-        for number, texts in enumerate(_read_csv(content, is_header), 1):
-            sheet.rows[number] = {column: Cell(text.strip()) for column, text in enumerate(texts, 1) if text.strip()}
-            sheet.widths[number] = len(texts)
+        return _read_workbook(content, is_header)
 
+    sheet = Sheet({})
+    for number, texts in enumerate(_read_csv(content, is_header, country), 1):
+        sheet.rows[number] = {column: Cell(text.strip()) for column, text in enumerate(texts, 1) if text.strip()}
+        sheet.widths[number] = len(texts)
+    return _start_at_header(sheet, is_header)
+
+
+def _start_at_header(sheet: Sheet, is_header: Callable[[Sequence[str]], bool]) -> Sheet:
+    """Remove the empty rows and those above the header, or all rows if there is no header."""
     filled_rows = [(number, row) for number, row in sheet.rows.items() if row]
     sheet.rows = {}
     for index, (_, row) in enumerate(filled_rows[:HEADER_ROWS]):
@@ -94,8 +100,9 @@ def read_sheet(content: bytes, is_header: Callable[[Sequence[str]], bool]) -> Sh
     return sheet
 
 
-def _read_csv(content: bytes, is_header: Callable[[Sequence[str]], bool]) -> Iterator[list[str]]:
-    lines = open_as_text(io.BytesIO(content)).readlines()
+def _read_csv(content: bytes, is_header: Callable[[Sequence[str]], bool], country: str | None) -> Iterator[list[str]]:
+    stream = io.BytesIO(content)
+    lines = open_as_text(stream, detect_encoding(stream, get_code_page(country))).readlines()
     if lines and lines[0].lower().startswith("sep="):  # Excel does not show this line
         del lines[0]
 
@@ -125,9 +132,9 @@ def _find_separators(lines: Iterable[str], is_header: Callable[[Sequence[str]], 
                 yield separator
 
 
-def _read_workbook(content: bytes) -> Sheet:
-    """Read the sheet that was active when the workbook was saved."""
-    import openpyxl.xml.functions  # slow to import
+def _read_workbook(content: bytes, is_header: Callable[[Sequence[str]], bool]) -> Sheet:
+    """Read the sheet that was active when the workbook was saved or, if that has no header, the only one with rows."""
+    import openpyxl  # slow to import
 
     try:
         with zipfile.ZipFile(io.BytesIO(content)) as archive:
@@ -136,22 +143,38 @@ def _read_workbook(content: bytes) -> Sheet:
 
         warnings.filterwarnings("ignore", module="openpyxl")  # it warns about styles and other parts that it skips
         with closing(openpyxl.load_workbook(io.BytesIO(content), read_only=True, data_only=True)) as book:
-            worksheet: Any = book.active
-            worksheet.reset_dimensions()  # some applications write incorrect dimensions
-            rows = enumerate(islice(worksheet.iter_rows(max_col=MAX_SHEET_COLUMNS), MAX_SHEET_ROWS), 1)
-            sheet = Sheet({number: dict(_read_cells(row)) for number, row in rows})
+            active = _start_at_header(_read_worksheet(book.active), is_header)
+            if active.rows:
+                return active
 
-            # openpyxl exposes the layout only in a mode that allocates every cell of a merged range, so parse the XML.
-            with worksheet._get_source() as source:
-                _apply_layout(sheet, openpyxl.xml.functions.fromstring(source.read()))
-
-        # Many cells can share one long string.
-        _check_size(len(cell.text) for row in sheet.rows.values() for cell in row.values())
-        return sheet
+            others = (other for other in book.worksheets if other is not book.active and other.sheet_state == "visible")
+            sheets = {other.title: _start_at_header(_read_worksheet(other), is_header) for other in others}
     except InvalidField:
         raise
     except Exception:  # openpyxl can raise any exception for a corrupt file
         raise build_unreadable_error("is not a valid XLSX file: save it again as XLSX or CSV") from None
+
+    titles = [title for title, sheet in sheets.items() if len(sheet.rows) > 1]
+    if len(titles) > 1:
+        names = shorten_for_error(", ".join(titles))
+        raise build_unreadable_error(f"has orders on several sheets ({names}): select one, and save the file again")
+    return sheets[titles[0]] if titles else active
+
+
+def _read_worksheet(worksheet: Any) -> Sheet:
+    from openpyxl.xml.functions import fromstring
+
+    worksheet.reset_dimensions()  # some applications write incorrect dimensions
+    rows = enumerate(islice(worksheet.iter_rows(max_col=MAX_SHEET_COLUMNS), MAX_SHEET_ROWS), 1)
+    sheet = Sheet({number: dict(_read_cells(row)) for number, row in rows})
+
+    # openpyxl exposes the layout only in a mode that allocates every cell of a merged range, so parse the XML.
+    with worksheet._get_source() as source:
+        _apply_layout(sheet, fromstring(source.read()))
+
+    # Many cells can share one long string.
+    _check_size(len(cell.text) for row in sheet.rows.values() for cell in row.values())
+    return sheet
 
 
 def _check_size(sizes: Iterable[int]) -> None:

@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from datetime import UTC, datetime
-from typing import Annotated, Literal
-from zoneinfo import ZoneInfo
+from typing import Literal, NamedTuple
 
 import polars as pl
-from pydantic import BaseModel, ConfigDict, Field
 
 from dispatcher.core.money import get_minor_units_per_unit
 from services.audit.observations import (
@@ -25,7 +22,7 @@ from services.audit.observations import (
     AuditError,
     Observations,
 )
-from services.runtime.local_times import parse_time
+from services.runtime.notations import fold_keyword
 
 # Input columns in major units, such as 12.50. Distance and duration are in the units that the user specifies.
 AMOUNTS = ("pay", "fare", "tip", "pay_with_tip", "commission")
@@ -34,20 +31,25 @@ METRES = {"m": 1, "km": 1000, "mi": 1609.344}
 SECONDS = {"s": 1, "min": 60, "h": 3600}
 REQUIRED_CANDIDATE_COLUMNS = ("offer_id", "courier_id", "pickup_s")
 SIGNED_COLUMNS = ("pickup_latitude", "pickup_longitude", "income_gap", "shift_time_s", "extra_trip_s", "commission")
+# The format to which the readers convert times, in UTC.
+TIME_FORMAT = "%Y-%m-%dT%H:%M:%S%.6fZ"
+# In a smaller table, one trip can equal the sum of the others by chance.
+MIN_ROWS_FOR_SUM = 5
 MAX_VALUE = 1e9
 BLANKS = ["", "-", "NaN", "nan", "NA", "N/A", "n/a", "NULL", "null"]
 
 
-class Units(BaseModel):
-    """The units used in a table. Times without a UTC offset are interpreted in ``time_zone``."""
+DistanceUnit = Literal["m", "km", "mi"]
+DurationUnit = Literal["s", "min", "h"]
 
-    model_config = ConfigDict(extra="forbid", frozen=True)
 
-    currency: Annotated[str, Field(pattern="^[A-Z]{3}$")] = ""
-    time_zone: ZoneInfo = ZoneInfo("UTC")
-    time_format: str | None = None
-    distance_unit: Literal["m", "km", "mi"] | None = None
-    duration_unit: Literal["s", "min", "h"] | None = None
+class Units(NamedTuple):
+    """A table's units, and the time zone in which its days begin."""
+
+    currency: str
+    time_zone: str
+    distance_unit: DistanceUnit | None
+    duration_unit: DurationUnit | None
 
 
 def has_pay(columns: Collection[str]) -> bool:
@@ -85,7 +87,7 @@ def observe_tables(
         candidates=candidates,
         has_all_offers=bool(offers["outcome"].is_in(DECLINES).any()),
         currency=units.currency,
-        time_zone=units.time_zone.key,
+        time_zone=units.time_zone,
         notes=notes,
     )
 
@@ -96,11 +98,13 @@ def _parse_offers(parser: _Parser, by: Collection[str]) -> pl.DataFrame:
         if name in parser.table and unit is None:
             raise AuditError(f"{name}: set {name}_unit in a layout file (--layout), to one of {', '.join(choices)}")
 
+    parser.drop_sum_row((*AMOUNTS, "pay_minor_units"))
     parser.parse_columns(OFFER_INPUTS, by)
     minor = {name: (pl.col(name) * get_minor_units_per_unit(units.currency)).round() for name in AMOUNTS}
+    outcomes = {text: fold_keyword(text) for text in parser.table["outcome"].drop_nulls().unique()}
     table = parser.table.with_columns(
         pl.col("offer_id").fill_null(pl.format("row {}", pl.int_range(1, pl.len() + 1))),
-        pl.col("outcome").str.to_lowercase().replace({"completed": "accepted", "canceled": "cancelled"}),
+        pl.col("outcome").replace(outcomes).replace("completed", "accepted"),
         pl.coalesce("trip_distance_metres", pl.col("distance") * METRES[units.distance_unit or "m"]),
         pl.coalesce("trip_duration_s", pl.col("duration") * SECONDS[units.duration_unit or "s"]),
         pl.coalesce(FARE, minor["fare"]),
@@ -156,6 +160,22 @@ class _Parser:
         self.is_valid = pl.repeat(True, len(table), eager=True)
         self._label = label
 
+    def drop_sum_row(self, amounts: Collection[str]) -> None:
+        """Drop the last row if it adds up the others, as a spreadsheet's total does."""
+        columns = [self._read_text(name).cast(pl.Float64, strict=False) for name in amounts if name in self.table]
+        totals = [column for column in columns if column[:-1].count() > 1 and column[-1]]
+        # Allow for amounts that a spreadsheet displays rounded, but adds up exactly.
+        if not totals or any(
+            abs(column[:-1].sum() - column[-1]) > 0.005 * len(column) ** 0.5 + 0.005 for column in totals
+        ):
+            return
+
+        has_gap = any(column[-1] is None and not column[:-1].has_nulls() for column in self.table)
+        if has_gap or len(self.table) >= MIN_ROWS_FOR_SUM:
+            self.notes.append(f"Skipped the last row of the {self._label} table, because it is the sum of the others.")
+            self.table = self.table[:-1]
+            self.is_valid = self.is_valid[:-1]
+
     def parse_columns(self, schema: Mapping[str, pl.DataType], by: Collection[str]) -> None:
         """Convert the table to the schema, filling absent columns with nulls and keeping the extra ones in ``by``."""
         extras = [name for name in self.table.columns if name not in schema]
@@ -197,7 +217,8 @@ class _Parser:
         if kind == pl.String:
             return text
         if kind == TIME:
-            times = text.map_elements(self._parse_time, TIME)
+            times = text.str.to_datetime(TIME_FORMAT, time_unit="us", time_zone="UTC", strict=False)
+            times = times.set(~times.dt.year().is_between(1971, 2199), None)  # exports write year 1 or 1970 for "never"
             rule = "must look like 2026-03-04 or 2026-03-04T18:30:00Z, or match the layout's time_format"
             self.skip(name, text.is_not_null() & times.is_null(), rule)
             return times
@@ -222,9 +243,3 @@ class _Parser:
             return self.table[name].cast(pl.String).str.strip_chars().replace("", None)  # "NA" can be a category
         self.skip(name, is_other, "must be a number, like the rest of its column")
         return numbers
-
-    def _parse_time(self, text: str) -> datetime | None:
-        time = parse_time(text, self.units.time_format, self.units.time_zone)
-        if time is None or not 1971 <= time.year < 2200:  # exports write the year 1 or 1970 for "never"
-            return None
-        return time.replace(tzinfo=time.tzinfo or self.units.time_zone).astimezone(UTC)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -22,10 +22,9 @@ from load_tests.traces.columns import (
     MISSING_US,
     PLACES,
     find_valid_rows,
+    fold_keywords,
     note_unknown_notation,
     note_unreadable,
-    parse_amounts,
-    parse_degrees,
     require_columns,
     to_floats,
     to_minor_units,
@@ -33,17 +32,64 @@ from load_tests.traces.columns import (
     to_time_column,
     to_whole_numbers,
 )
-from load_tests.traces.csv_layout import AMOUNTS, Layout, find_unread_columns, layout_path, read_layout, rename_columns
-from load_tests.traces.csv_tables import is_csv, read_csv_batches, read_csv_names
+from load_tests.traces.csv_layout import (
+    AMOUNTS,
+    Layout,
+    Origin,
+    find_unread_columns,
+    layout_path,
+    list_parts,
+    read_layout,
+    rename_columns,
+)
+from load_tests.traces.csv_tables import is_csv, normalise_name, read_csv_batches, read_csv_names
 from load_tests.traces.errors import TraceError
 from load_tests.traces.request_stops import LOADS
-from load_tests.traces.schema import GOODS, REQUESTS, SHIFTS, STOPS, TIME, Tally, build_table
+from load_tests.traces.schema import GOODS, REQUESTS, SHIFTS, STOPS, TIME, WINDOWS, Tally, build_table
 from load_tests.traces.source import Format, ReadOptions, TraceMetadata, TraceSource
+from load_tests.traces.written_times import TimeReader
+from services.runtime.notations import fold_keyword
 from services.runtime.progress import ProgressCallback, ignore_progress
+
+# --- Files
+
+
+class _File:
+    """One of a trace's files, whose numbers and times are read in the notation that the file uses."""
+
+    def __init__(
+        self, path: Path, layout: Layout, schema: pa.Schema, origins: Mapping[str, Origin], tally: Tally
+    ) -> None:
+        self._path = path
+        self._schema = schema
+        self._origins = origins
+        self._encoding = layout.find_encoding(path)
+
+        numbers = [
+            field.name for field in schema if pa.types.is_integer(field.type) or pa.types.is_floating(field.type)
+        ]
+        self._numbers = layout.build_number_reader(path, self._scan, numbers, AMOUNTS.keys() & origins.keys())
+        self.times = layout.build_time_reader(path, self._scan_times, origins, tally)
+
+    def read(self, report: ProgressCallback, tally: Tally | None = None) -> Iterator[tuple[pa.Table, list[str]]]:
+        """Yield each batch with the schema's column names and plain numbers, and the names of its unused columns."""
+        for batch in read_csv_batches(self._path, report, tally, self._encoding):
+            table = self._numbers.normalise(rename_columns(self._path, batch, self._origins))
+            yield table, find_unread_columns(batch, self._schema.names, self._origins)
+
+    def _scan(self) -> Iterator[pa.Table]:
+        for batch in read_csv_batches(self._path, ignore_progress, Tally(), self._encoding):
+            yield rename_columns(self._path, batch, self._origins)
+
+    def _scan_times(self) -> Iterator[pa.Table]:
+        names = {field.name for field in self._schema if field.type == TIME}
+        return (table.select([name for name in table.column_names if name in names]) for table in self._scan())
+
 
 # --- Stops
 
 STOP_COLUMNS = ("request_id", "latitude", "longitude")
+STOP_STATES = ("completed", "failed")
 TIMES = ("after", "before", "recorded_end_time")
 
 
@@ -54,16 +100,17 @@ def _read_stops(path: Path, layout: Layout, tally: Tally) -> pa.Table:
 
     tables = [STOPS.empty_table()]
     first_row = 0
-    for table in read_csv_batches(path, ignore_progress):
+    file = _File(path, layout, STOPS, {}, tally)
+    for table, unread in file.read(ignore_progress):
         require_columns(path, table, STOP_COLUMNS)
-        tally.note_ignored_columns(find_unread_columns(table, STOPS.names, {}), table.num_rows, "stops")
-        tables.append(_parse_stops(path, table, first_row, layout))
+        tally.note_ignored_columns(unread, table.num_rows, "stops")
+        tables.append(_parse_stops(path, table, first_row, file.times, tally))
         first_row += table.num_rows
 
     return pa.concat_tables(tables)
 
 
-def _parse_stops(path: Path, table: pa.Table, first_row: int, layout: Layout) -> pa.Table:
+def _parse_stops(path: Path, table: pa.Table, first_row: int, times: TimeReader, tally: Tally) -> pa.Table:
     """Parse a batch of stops. ``first_row`` is the number of rows in earlier batches."""
 
     def refuse(problem: str, invalid: Bools) -> None:
@@ -75,13 +122,13 @@ def _parse_stops(path: Path, table: pa.Table, first_row: int, layout: Layout) ->
     columns = {"request_id": table["request_id"]}
 
     for name, limit in (("latitude", 90), ("longitude", 180)):
-        numbers = parse_degrees(table[name])
+        numbers = to_floats(table[name])
         refuse(f"{name} must be a number from -{limit} to {limit}", ~(np.abs(numbers) <= limit))
         columns[name] = numbers
 
     for name in TIMES:
         if name in has_value:
-            times_us = layout.parse_times(table[name])
+            times_us = times.parse(table[name]).first
             refuse(f"{name} must be an ISO 8601 time with a time zone", has_value[name] & (times_us == MISSING_US))
             columns[name] = to_time_column(times_us)
 
@@ -97,7 +144,7 @@ def _parse_stops(path: Path, table: pa.Table, first_row: int, layout: Layout) ->
             columns[name] = amount.astype(np.int32)
 
     if "recorded_state" in has_value:
-        columns["recorded_state"] = pc.utf8_lower(table["recorded_state"])
+        columns["recorded_state"] = fold_keywords(table["recorded_state"], STOP_STATES, "stops: recorded_state", tally)
 
     return build_table(STOPS, columns)
 
@@ -109,6 +156,11 @@ def _is_amount(amount: np.ndarray) -> Bools:
 # --- Requests and shifts
 
 REQUIRED_COLUMNS = ("request_time", *PLACES)
+# The times of a request, in the order in which they happen.
+STEPS = (
+    "request_time",
+    *(field.name for field in REQUESTS if field.type == TIME and field.name.startswith("recorded_")),
+)
 SHIFT_COLUMNS = ("courier_id", "online_time", "offline_time", "latitude", "longitude")
 LAYOUT_ADVICE = ": set time_zone and time_format in NAME.layout.toml"
 KINDS = ("ride", "delivery")
@@ -141,7 +193,7 @@ speed_mps and capacity (parcels or passengers at once). If that file has no rows
 pickup and drop-off, add a file NAME.stops.csv with the columns {", ".join(STOP_COLUMNS)}, in the order of the stops,
 and optionally after, before, service_s, loaded and unloaded (persons of a ride, parcels of a delivery). For other names
 of columns, local times or another currency, add a file NAME.layout.toml with time_zone, time_format, currency, kind,
-and the tables columns and shift_columns."""
+encoding, decimal_separator, day_first, and the tables columns and shift_columns."""
 
     def read_column_names(self, path: Path) -> set[str]:
         """Return the lower-case column names, or an empty set if the file is not a CSV file."""
@@ -151,10 +203,12 @@ and the tables columns and shift_columns."""
         """Return whether the file appears to be in this format."""
         return set(REQUIRED_COLUMNS) <= self.read_column_names(path) or (is_csv(path) and layout_path(path).exists())
 
-    def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> TraceSource:  # noqa: ARG002 - no zones
+    def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> TraceSource:
         """Open the trace, raising TraceError if it is unreadable or invalid."""
         tally = Tally()
         layout = read_layout(path)
+        if options.day_first is not None:
+            layout = layout.model_copy(update={"day_first": options.day_first})
         has_shifts = _shifts_path(path).exists()
         metadata = TraceMetadata(
             name=path.stem,
@@ -162,6 +216,7 @@ and the tables columns and shift_columns."""
             source=f"the file {path.name}",
             currency=layout.currency,
             time_zone=layout.time_zone.key if layout.time_zone else "",
+            waits_recorded=_has_request_times(layout),
             shifts_recorded=has_shifts,
         )
 
@@ -175,28 +230,37 @@ and the tables columns and shift_columns."""
 
     def _read_batches(self, path: Path, layout: Layout, tally: Tally, report: ProgressCallback) -> Iterator[pa.Table]:
         duplicates = DuplicateIds()
-        for batch in read_csv_batches(path, report, tally):
-            table = rename_columns(path, batch, layout.columns)
+        file = _File(path, layout, REQUESTS, layout.columns, tally)
+        for table, unread in file.read(report, tally):
             require_columns(path, table, REQUIRED_COLUMNS)
-            tally.note_ignored_columns(find_unread_columns(batch, REQUESTS.names, layout.columns), batch.num_rows)
+            tally.note_ignored_columns(unread, table.num_rows)
 
             first_row = tally.rows
             tally.rows += table.num_rows
             try:
-                yield self._build_requests(table, layout, first_row, tally, duplicates)
+                times = file.times.read(table, STEPS, WINDOWS)
+                yield self._build_requests(table, times, layout, first_row, tally, duplicates)
             except ARROW_ERRORS as error:
                 raise TraceError(f"{path}, row {first_row + 1} or later: {error}") from error
 
     def _build_requests(
-        self, table: pa.Table, layout: Layout, first_row: int, tally: Tally, duplicates: DuplicateIds
+        self,
+        table: pa.Table,
+        times: Mapping[str, Ints],
+        layout: Layout,
+        first_row: int,
+        tally: Tally,
+        duplicates: DuplicateIds,
     ) -> pa.Table:
-        request_us = layout.parse_times(table["request_time"])
+        request_us = times["request_time"]
         note_unknown_notation(table["request_time"], request_us, tally, LAYOUT_ADVICE)
-        places = np.column_stack([parse_degrees(table[name]) for name in PLACES])
+        places = np.column_stack([to_floats(table[name]) for name in PLACES])
 
         kinds = None
         if "kind" in table.column_names:
-            kind_names = pc.utf8_lower(pc.utf8_trim_whitespace(table["kind"]))
+            kind_names = fold_keywords(
+                table["kind"], KINDS, "kind", Tally()
+            )  # rows of other kinds are counted as dropped
             table = table.set_column(table.column_names.index("kind"), "kind", kind_names)
             kinds = table["kind"].fill_null(layout.kind)
 
@@ -215,7 +279,8 @@ and the tables columns and shift_columns."""
         mask = pa.array(keep)
         for field in REQUESTS:
             if field.name in table.column_names:
-                columns[field.name] = _convert(table[field.name].filter(mask), field, layout, tally)
+                times_us = times[field.name][keep] if field.type == TIME else None
+                columns[field.name] = _convert(table[field.name].filter(mask), field, times_us, tally)
         for name, schema_name in AMOUNTS.items():
             if name in layout.columns:
                 columns[schema_name] = _convert_amounts(table[name].filter(mask), schema_name, layout.currency, tally)
@@ -230,19 +295,25 @@ and the tables columns and shift_columns."""
         return build_table(REQUESTS, columns)
 
 
+def _has_request_times(layout: Layout) -> bool:
+    """Return whether the request time has a column of its own, instead of being a copy of the pickup time."""
+    request, pickup = (layout.columns.get(name, name) for name in ("request_time", "recorded_pickup_time"))
+    return list(map(normalise_name, list_parts(request))) != list(map(normalise_name, list_parts(pickup)))
+
+
 def _convert_amounts(column: pa.ChunkedArray, name: str, currency: str, tally: Tally) -> pa.Array:
-    amounts = parse_amounts(column)
+    amounts = to_floats(column)
     note_unreadable(column, amounts, name, tally)
     return to_minor_units(amounts, name, tally, get_minor_units_per_unit(currency))
 
 
-def _convert(column: pa.ChunkedArray, field: pa.Field, layout: Layout, tally: Tally) -> object:
+def _convert(column: pa.ChunkedArray, field: pa.Field, times_us: Ints | None, tally: Tally) -> object:
     value_count = column.length() - column.null_count
 
-    if field.type == TIME:
-        converted = to_time_column(layout.parse_times(column))
+    if times_us is not None:
+        converted = to_time_column(times_us)
     elif field.name == "goods":
-        names = pc.utf8_lower(pc.utf8_trim_whitespace(column))
+        names = fold_keywords(column, GOODS, field.name, Tally())  # other values are counted below
         converted = pc.if_else(pc.is_in(names, value_set=pa.array(list(GOODS))), names, None)
     elif pa.types.is_string(field.type):
         return column
@@ -288,16 +359,15 @@ def _read_shifts(path: Path, layout: Layout, tally: Tally) -> pa.Table:
 
     tables = []
     first_row = 0
-    for batch in read_csv_batches(shifts_path, ignore_progress):
-        table = rename_columns(shifts_path, batch, layout.shift_columns)
+    file = _File(shifts_path, layout, SHIFTS, layout.shift_columns, tally)
+    for table, unread in file.read(ignore_progress):
         require_columns(shifts_path, table, SHIFT_COLUMNS)
-        unread = find_unread_columns(batch, SHIFTS.names, layout.shift_columns)
-        tally.note_ignored_columns(unread, batch.num_rows, "shifts")
+        tally.note_ignored_columns(unread, table.num_rows, "shifts")
 
-        online_us = layout.parse_times(table["online_time"])
-        offline_us = layout.parse_times(table["offline_time"])
-        latitude = parse_degrees(table["latitude"])
-        longitude = parse_degrees(table["longitude"])
+        times = file.times.read(table, ("online_time", "offline_time"))
+        online_us, offline_us = times["online_time"], times["offline_time"]
+        latitude = to_floats(table["latitude"])
+        longitude = to_floats(table["longitude"])
 
         for problem, invalid in (
             ("courier_id is missing", pc.is_null(table["courier_id"]).to_numpy(zero_copy_only=False)),
@@ -338,10 +408,10 @@ def _parse_vehicle(text: str | None, tally: Tally) -> str:
     if text is None:
         return "car"
 
-    name = text.strip().lower()
+    name = fold_keyword(text)
     if name in VEHICLES:
         return name
 
     vehicle = VEHICLE_ALIASES.get(name, "car")
-    tally.note(f"shifts: vehicle {text.strip()[:40]!r} read as {vehicle}", 1)
+    tally.note(f"shifts: vehicle {text[:40]!r} read as {vehicle}", 1)
     return vehicle

@@ -22,8 +22,7 @@ from typing import IO, Literal
 from load_tests.traces.csv_tables import MAX_HEADER_LENGTH, SUFFIXES
 from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import Tally
-from services.runtime.csv_files import detect_separator, open_as_text
-from services.runtime.local_times import convert_to_iso_dates
+from services.runtime.csv_files import detect_encoding, detect_separator, open_as_text
 
 # --- Layouts
 
@@ -194,6 +193,7 @@ Row = dict[str, str]
 class Table:
     """The rows under one header, stored as a list of strings per field."""
 
+    file_name: str
     layout: Layout
     columns: dict[str, list[str]]
 
@@ -213,7 +213,7 @@ def read_tables(path: Path, tally: Tally) -> Iterator[Table]:
     row_count = 0
     for name, stream in _open_files(path):
         sections: list[tuple[Header, list[tuple[str, ...]]]] = []
-        with _wrap_errors(name), open_as_text(stream) as text:
+        with _wrap_errors(name), open_as_text(stream, detect_encoding(stream)) as text:
             for header, cells in _read_rows(text):
                 row_count += 1
                 if row_count > MAX_ROWS:
@@ -226,7 +226,7 @@ def read_tables(path: Path, tally: Tally) -> Iterator[Table]:
                 else:
                     tally.note(f"{header.layout.content}: rows with missing columns, ignored", 1)
 
-        yield from (_build_table(header, rows) for header, rows in sections)
+        yield from (_build_table(name, header, rows) for header, rows in sections)
 
 
 def _read_rows(text: IO[str]) -> Iterator[tuple[Header, list[str]]]:
@@ -247,7 +247,7 @@ def _read_rows(text: IO[str]) -> Iterator[tuple[Header, list[str]]]:
             yield header, cells
 
 
-def _build_table(header: Header, rows: list[tuple[str, ...]]) -> Table:
+def _build_table(file_name: str, header: Header, rows: list[tuple[str, ...]]) -> Table:
     fields = list(header.indices)
     times = [field for field in fields if field.endswith(("_utc", "_local"))]
     rows = _drop_copied_runs(rows, [fields.index(field) for field in times])
@@ -255,8 +255,7 @@ def _build_table(header: Header, rows: list[tuple[str, ...]]) -> Table:
     columns = {
         field: ["" if row[index] in _NULLS else row[index] for row in rows] for index, field in enumerate(fields)
     }
-    columns |= zip(times, convert_to_iso_dates([columns[field] for field in times]), strict=True)
-    return Table(header.layout, columns)
+    return Table(file_name, header.layout, columns)
 
 
 def _drop_copied_runs(rows: list[tuple[str, ...]], time_indices: Sequence[int]) -> list[tuple[str, ...]]:

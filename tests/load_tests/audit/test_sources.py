@@ -174,7 +174,7 @@ def test_an_invalid_cell_is_reported_with_its_row_and_column(column: str, text: 
 
     (note,) = result.notes
     assert note.startswith(f"Skipped 1 of 5 rows in the offers table: {column} must ")
-    assert note.endswith(f"(row {row + 1} has '{text}').")
+    assert note.endswith(f"(row {row + 1} has '{text.replace(',', '.')}').")
     assert result.offers == 4
 
 

@@ -70,7 +70,7 @@ def test_a_missing_column_is_named(tmp_path: Path) -> None:
 def test_each_export_of_chicago_gives_the_same_trip(tmp_path: Path, start: str) -> None:
     row = f'{start},"1,020",3.4,"$1,012.50",$2.00,41.88,-87.63,41.9,-87.65'
     (trip,) = read(written(tmp_path, CHICAGO, row)).requests.to_pylist()
-    assert PICKUP <= trip["request_time"] < PICKUP + timedelta(minutes=15)
+    assert abs(trip["request_time"] - PICKUP) <= timedelta(minutes=7.5)
     assert trip["recorded_dropoff_time"] - trip["request_time"] == timedelta(seconds=1020)
     assert (trip["recorded_fare_minor"], trip["recorded_tip_minor"]) == (101_250, 200)
 
@@ -88,7 +88,7 @@ def test_a_comma_stands_between_thousands_if_the_file_has_decimal_points(tmp_pat
 
 
 def test_a_year_may_have_two_digits_and_other_notations_are_named(tmp_path: Path) -> None:
-    rows = [f"{day} 10:00,{day} 10:10,{POSITIONS},2,2.5,9.5,1" for day in ("1/4/15", "1/13/15", "13.1.15")]
+    rows = [f"{day} 10:00,{day} 10:10,{POSITIONS},2,2.5,9.5,1" for day in ("1/4/15", "1/13/15", "13_1_15")]
     trace = read(written(tmp_path, GENERATIONS["yellow 2015"], *rows))
     assert trace.requests["request_time"].to_pylist() == [PICKUP, PICKUP + timedelta(days=9)]
-    assert trace.tally.noted == {"times in an unknown notation or zone, such as '13.1.15 10:00'": 1}
+    assert trace.tally.noted == {"times in an unknown notation or zone, such as '13_1_15 10:00'": 1}

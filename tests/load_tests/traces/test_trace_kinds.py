@@ -264,8 +264,7 @@ def test_a_kind_is_read_in_any_case_and_with_spaces(tmp_path: Path, kind: str) -
         (b" \r\n\n", "the file is empty"),
         (gzip.compress(b"a,b\n", mtime=0), "the file is compressed: unpack it first"),
         (b"PK\x03\x04\x14\x00", "the file is compressed: unpack it first"),
-        ("a,b\n1,2\n".encode("utf-16-le"), "the file has no header line in UTF-8, .*: save it as UTF-8"),
-        ("、,b\n1,2\n".encode("shift-jis"), "the file has no header line in UTF-8, .*: save it as UTF-8"),
+        (bytes([1, 2, 0, 0, 0, 255, 254, 3]) * 20, "the file has no readable header line: save it as UTF-8"),
         (b"a,b\n1,2\n", "use --format to see which columns are missing"),
     ],
 )
@@ -570,8 +569,9 @@ TAXI = (
         ("", None),
         ("-$5.00", None),
         ("$-5.00", None),
-        ("12.45 USD", None),
-        ("1,23", None),
+        ("12.45 USD", 1245),
+        ("1,23", 123),
+        ("1,2,3", None),
         ("n/a", None),
     ],
 )

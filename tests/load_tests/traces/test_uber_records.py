@@ -127,7 +127,6 @@ def test_a_trip_in_the_repeated_hour_keeps_its_order(
     [
         (["1/2/22 12:06 AM", "1/13/2022 9:06:30 PM"], ["2022-01-02T00:06", "2022-01-13T21:06:30"]),
         (["02/01/2022 00:06", "13/01/2022"], ["2022-01-02T00:06", "2022-01-13T00:00"]),
-        (["02/01/2022 00:06"], []),
         (["2022-1-3 13:00 AM", "2022-1-3 25:00", "2022-2-30 8:00", "2022-1-3 8:00 XYZ"], []),
     ],
 )
@@ -202,7 +201,7 @@ def test_a_trip_without_a_pickup_time_gets_it_from_its_duration(tmp_path: Path) 
 
 @pytest.mark.parametrize(
     ("currency", "text", "minor_units"),
-    [("JPY", "¥1,200", 1200), ("INR", "₹1,250", 125_000), ("JOD", "1,250", 1250), ("PLN", "12,50 zł", 1250)],
+    [("JPY", "¥1,200", 1200), ("INR", "₹1,250", 125_000), ("JOD", "1.250", 1250), ("PLN", "12,50 zł", 1250)],
 )
 def test_a_lone_comma_is_read_according_to_the_currency(
     tmp_path: Path, currency: str, text: str, minor_units: int
@@ -219,3 +218,12 @@ def test_a_formatted_fare_is_read_or_reported(tmp_path: Path, text: str) -> None
 
     expected = (None, 1) if text == "unknown" else (123_450, 0)
     assert (archive.workers[0].trips[0].fare, sum(tally.noted.values())) == expected
+
+
+@pytest.mark.parametrize(
+    ("row", "message"),
+    [("02/01/2022 00:06,EUR,5", "--day-first"), ('2022-01-02 00:06,JOD,"1,250"', "could mean 1.250 or 1250")],
+)
+def test_a_file_with_two_readings_is_refused(tmp_path: Path, row: str, message: str) -> None:
+    with pytest.raises(TraceError, match=message):
+        read(tmp_path, f"status,request_timestamp_utc,currency_code,original_fare_local\ncompleted,{row}\n")

@@ -83,18 +83,19 @@ def test_a_file_with_both_orders_is_read_in_the_more_frequent_one(tmp_path: Path
 @pytest.mark.parametrize(
     ("notation", "options", "day", "has_advice"),
     [
-        (DAY_FIRST, [], (2015, 4, 3), True),
+        (DAY_FIRST, [], None, True),
         (DAY_FIRST, ["--day-first"], (2015, 3, 4), False),
         (MONTH_FIRST, ["--month-first"], (2015, 3, 4), False),
         (PUBLISHED, [], (2015, 3, 4), False),
     ],
 )
 def test_an_unclear_order_is_named_and_can_be_stated(
-    *, tmp_path: Path, city: str, notation: str, options: list[str], day: Day, has_advice: bool
+    *, tmp_path: Path, city: str, notation: str, options: list[str], day: Day | None, has_advice: bool
 ) -> None:
     path = trips(tmp_path, city, notation, [(2015, 3, 4)])
     done = CliRunner().invoke(trace_app, ["convert", str(path), str(tmp_path / "out"), *options])
-    assert (days_of(read_trace(tmp_path / "out")), "--day-first" in done.output) == ([day], has_advice)
+    days = days_of(read_trace(tmp_path / "out")) if done.exit_code == 0 else [None]
+    assert (days, "--day-first" in done.output) == ([day], has_advice)
 
 
 @pytest.mark.sampled

@@ -6,9 +6,11 @@ import io
 import zipfile
 from datetime import date, datetime, timedelta
 
+import openpyxl
 import pytest
 from openpyxl.styles import Font
 
+from dispatcher.core.errors import InvalidField
 from office.imports.cells import parse_weight
 from office.imports.number_formats import format_cell_value
 from office.imports.orders import Naming, read_orders
@@ -87,3 +89,34 @@ def test_a_format_does_not_move_a_position() -> None:
 def test_a_number_has_the_unit_of_its_heading(heading, value, grams) -> None:
     (order,) = read_orders(as_xlsx([["address", heading], ["a", value]])).orders
     assert parse_weight(order.cells["weight"]) == grams
+
+
+@pytest.mark.parametrize(
+    ("country", "encoding", "address"),
+    [
+        ("PL", "cp1250", "Łąkowa 5"),
+        ("GR", "cp1253", "Ερμού 5"),
+        ("JP", "cp932", "芝公園4"),
+        ("FR", "cp1252", "Forlì 2"),
+    ],
+)
+def test_a_file_is_read_in_its_countrys_encoding_or_in_unicode(country: str, encoding: str, address: str) -> None:
+    for saved_as in (encoding, "utf-8", "utf-8-sig", "utf-16"):
+        (order,) = read_orders(f"address;ref\r\n{address};1\r\n".encode(saved_as), country=country).orders
+        assert order.cells["address"] == address
+
+
+def test_orders_are_found_on_a_later_sheet_unless_several_have_some() -> None:
+    book = openpyxl.Workbook()
+    book.active.append(["Fill in the next sheet"])
+
+    def add_sheet(title: str) -> bytes:
+        sheet = book.create_sheet(title)
+        sheet.append(["address", "ref"])
+        sheet.append([f"{title} Road 1", "1"])
+        book.save(file := io.BytesIO())
+        return file.getvalue()
+
+    assert read_orders(add_sheet("Monday")).orders[0].cells["address"] == "Monday Road 1"
+    with pytest.raises(InvalidField, match=r"several sheets \(Monday, Tuesday\)"):
+        read_orders(add_sheet("Tuesday"))
