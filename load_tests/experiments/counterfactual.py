@@ -27,7 +27,7 @@ from dispatcher.measures import Window
 from dispatcher.measures.records.window import WHOLE_LOG
 from dispatcher.measures.report import compute_reading
 from dispatcher.measures.units import Unit, format_value
-from dispatcher.policy.defaults import get_policy_time_zone
+from dispatcher.policy.defaults import SIMULATED_RATING_WINDOW_S, get_policy_time_zone
 from dispatcher.policy.price_parameters import list_unevaluated
 from gig.v1 import pb
 from load_tests.experiments.calibration import (
@@ -356,7 +356,11 @@ def _build_changed_policy(rules: Rules, policy: pb.Policy, change: list[str] | N
     """Load the policy ``other`` if given, otherwise apply the ``--set`` overrides to ``policy``."""
     if other is not None:
         logged_floors = [*rules.policy.floors, *rules.last_policy.floors]
-        return use_nearest_rates(load_variant_policy(other, policy), rules.days[1], logged_floors)
+        changed = use_nearest_rates(load_variant_policy(other, policy), rules.days[1], logged_floors)
+        changed.time_zone = changed.time_zone or policy.time_zone  # as when the policy is published
+        if rules.is_simulated:
+            _keep_replay_settings(changed, policy)
+        return changed
 
     values = {}
     for text in change or []:
@@ -366,6 +370,18 @@ def _build_changed_policy(rules: Rules, policy: pb.Policy, change: list[str] | N
         values[parameter.path] = parameter.values[0]
 
     return with_values(policy, values)
+
+
+def _keep_replay_settings(changed: pb.Policy, logged: pb.Policy) -> None:
+    """Copy the settings that a replay overrides in every policy, so that they do not count as the user's changes."""
+    if logged.HasField("client_limits"):
+        changed.client_limits.CopyFrom(logged.client_limits)
+    changed.jobs.accept_any_load = logged.jobs.accept_any_load
+    changed.travel.trust_stated_speeds = logged.travel.trust_stated_speeds
+    if not logged.travel.vehicle_speeds:
+        changed.travel.ClearField("vehicle_speeds")
+    if min(changed.ratings.window.seconds, logged.ratings.window.seconds) >= SIMULATED_RATING_WINDOW_S:
+        changed.ratings.window.CopyFrom(logged.ratings.window)
 
 
 def _parse_repricing_window(text: str | None, log: Path, policy: pb.Policy) -> Window:

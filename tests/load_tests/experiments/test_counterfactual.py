@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -56,6 +57,23 @@ def test_a_pay_cut_costs_each_courier_the_cut_on_their_recorded_jobs(
 
     page = (tmp_path / "report.html").read_text("utf-8")
     assert all(f">{text}<" in page for text in ("Simulated:", *expected))
+
+
+def test_a_law_added_to_the_policy_of_a_replay_is_repriced(tmp_path: Path) -> None:
+    policy = tmp_path / "city.toml"
+    policy.write_text('extends = "plain"\npays = [{ kind = "JOB_KIND_RIDE" }, { kind = "JOB_KIND_DELIVERY" }]')
+    law = f"{policy}+statute=nyc-tlc"
+    day = research.generate_trace(8, 6, seed=5, all_day=True, hours=(12, 13))
+    day = replace(day, metadata=replace(day.metadata, time_zone="America/New_York"))
+    with pytest.warns(UserWarning, match="prices or pay vary"):
+        replayed = research.compare(day, [str(policy), law], seeds=1, behaviour="fixed", out=tmp_path, logs=True)
+
+    log = tmp_path / "cells/city/seed-1/events.log.gz"
+    result = json.loads(run(f"counterfactual --policy {law} --json", log, tmp_path / "out"))
+
+    assert (result["method"], result["changes"]) == ("repricing", {"changed": ["floors (added)"]})
+    earned = replayed.couriers.filter(policy="city+nyc-tlc")["earned_minor"].sum()
+    assert pl.read_parquet(tmp_path / "out/earnings.parquet")["after_minor"].sum() == earned != 0
 
 
 def test_a_live_log_is_repriced_from_its_last_policy_and_not_labelled_simulated(recorded: Path, tmp_path: Path) -> None:
