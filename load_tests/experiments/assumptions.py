@@ -12,7 +12,9 @@ from dispatcher.core.money import format_money
 from dispatcher.core.price_lists import get_tax_rate
 from dispatcher.core.times import MINUTE_US, SECOND
 from dispatcher.measures import Window
+from dispatcher.pricing.floors import list_floors_settled_by
 from geo.units import Floats
+from gig.v1 import pb
 from load_tests.experiments.comparison import Findings
 from load_tests.experiments.design import CALIBRATED, Experiment
 from load_tests.experiments.floor_rates import describe_floor_rates, find_trace_days
@@ -59,6 +61,7 @@ def list_assumptions(
 
     for variant in experiment.variants:
         lines += describe_floor_rates(variant.label, variant.policy, *find_trace_days(trace, variant.policy))
+    lines += _describe_pay_periods(experiment)
 
     reactions = describe_reactions(experiment.behaviour, experiment.variants)
     lines.append(
@@ -131,7 +134,20 @@ def _estimate_range(findings: Findings, label: str, added_s: Floats, seeds: int)
     pay = pl.DataFrame(findings.jobs).filter(policy=label)["pay_minor"].sum() / seeds
     high, low = (format_money(round(rate), findings.currency) for rate in 3600 * pay / (online_s + added_s))
     least, most = np.maximum(100 * (unpaid * online_s + added_s) / (online_s + added_s), 0)
-    return f"hourly earnings of about {high} to {low} before top-ups, and {least:.0f} to {most:.0f} % unpaid time"
+    return (
+        f"hourly earnings of about {high} to {low} before top-ups per shift or pay period, and {least:.0f} to"
+        f" {most:.0f} % unpaid time"
+    )
+
+
+def _describe_pay_periods(experiment: Experiment) -> Iterator[str]:
+    for variant in experiment.variants:
+        if list_floors_settled_by(pb.SETTLED_BY_PAY_PERIOD, variant.policy):
+            yield (
+                f"Pay period: {variant.label} settles a floor on each courier's work within one replay (one day with"
+                " --daily). If that is less than a pay period, good days cannot offset bad ones, so top-ups are"
+                " overstated. Replay whole pay periods with recorded shifts, without --daily."
+            )
 
 
 def _describe_elasticities(behaviour: Behaviour) -> Iterator[str]:

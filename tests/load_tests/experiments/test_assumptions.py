@@ -63,6 +63,16 @@ def test_an_input_is_listed_exactly_when_it_is_not_recorded(
     assert listed == {name for name, is_assumed in expected.items() if is_assumed}
 
 
+@pytest.mark.parametrize(("law", "is_listed"), [("prop22", True), ("nyc-tlc", False)])
+def test_a_floor_per_pay_period_is_said_to_overstate_top_ups(law: str, is_listed: bool) -> None:
+    variant = Variant("law", research.load_policy(f"plain+statute={law}"))
+    experiment = Experiment(trace=Path(), variants=(variant,), behaviour=behaviours.load("fixed"), seeds=(1,))
+
+    lines = list_assumptions(experiment, GENERATED)
+
+    assert any(line.startswith("Pay period: law") and "overstated" in line for line in lines) == is_listed
+
+
 def test_every_output_has_the_assumptions_and_one_take_rate(tmp_path: Path) -> None:
     trace = record(shifts=False, durations=False, amounts=False)
     results = research.replay(trace, "fairwork", behaviour="taxi", audit=True, out=tmp_path)
