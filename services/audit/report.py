@@ -17,8 +17,8 @@ from services.audit.results import Audit, Verdict, get_title
 
 PAY_NOTE = (
     "Pay is before costs and excludes tips. Waiting and driving to pickups are not counted, so pay per hour is not a"
-    " wage. The take rate on trips omits wages and top-ups. If fares include taxes or tolls, it overstates the"
-    " platform's share."
+    " wage. The take rate on trips omits wages and top-ups per shift or pay period. If fares include taxes or tolls,"
+    " it overstates the platform's share."
 )
 TREND_NOTE = "The pay index compares trips of equal distance, duration and, if known, time of day. It starts at 100."
 CAVEAT = (
