@@ -143,7 +143,8 @@ def _read_workbook(content: bytes, is_header: Callable[[Sequence[str]], bool]) -
 
         warnings.filterwarnings("ignore", module="openpyxl")  # it warns about styles and other parts that it skips
         with closing(openpyxl.load_workbook(io.BytesIO(content), read_only=True, data_only=True)) as book:
-            active = _start_at_header(_read_worksheet(book.active), is_header)
+            is_chart = book.active in book.chartsheets
+            active = Sheet({}) if is_chart else _start_at_header(_read_worksheet(book.active), is_header)
             if active.rows:
                 return active
 

@@ -8,6 +8,7 @@ from datetime import date, datetime, timedelta
 
 import openpyxl
 import pytest
+from openpyxl.chart import BarChart
 from openpyxl.styles import Font
 
 from dispatcher.core.errors import InvalidField
@@ -120,3 +121,12 @@ def test_orders_are_found_on_a_later_sheet_unless_several_have_some() -> None:
     assert read_orders(add_sheet("Monday")).orders[0].cells["address"] == "Monday Road 1"
     with pytest.raises(InvalidField, match=r"several sheets \(Monday, Tuesday\)"):
         read_orders(add_sheet("Tuesday"))
+
+
+def test_orders_are_found_if_the_workbook_was_saved_while_showing_a_chart() -> None:
+    def show_chart(sheet) -> None:
+        sheet.parent.create_chartsheet().add_chart(BarChart())
+        sheet.parent.active = 1
+
+    (order,) = read_orders(as_xlsx([["address"], ["a"]], show_chart)).orders
+    assert order.cells == {"address": "a"}
