@@ -116,10 +116,12 @@ class NumberReader:
         separators = self._examine(column, name, _Evidence()).certain or self._evidence[name].certain
         if not separators:
             others = [evidence for other, evidence in self._evidence.items() if other not in self.degrees]
+            # Coordinates are often pasted as text, so their points do not rule out a spreadsheet with decimal commas.
+            unreliable = {"."} if self.has_semicolons else set()
             separators = (
                 self._evidence[name].by_currency.union(*(evidence.certain for evidence in others))
                 or set().union(*(evidence.by_currency for evidence in others))
-                or set().union(*(evidence.certain for evidence in self._evidence.values()))
+                or set().union(*(evidence.certain for evidence in self._evidence.values())) - unreliable
             )
 
         if len(separators) == 1:
