@@ -21,7 +21,10 @@ from load_tests.traces.time_columns import DateOrder, LocalTimes, localise, to_i
 from services.runtime.local_times import YEAR_LAST, parse_time, to_instants
 
 ONLY_DATE = re.compile(r"(\d{8}|\d{10}|\d{4}-[\dW-]{5}) ?[A-Za-z]*")
-ONLY_CLOCK = r"^\d\d?:\d\d(:\d\d(\.\d+)?)?( ?[AaPp]\.?[Mm]\.?)?$"
+ONLY_CLOCK = r"^\d\d?:\d\d(:\d\d(\.\d+)?)?(\p{Z}?[AaPp]\.?[Mm]\.?)?$"
+# Goods can be ready shortly before they are requested, as at 23:58 for 00:02. A deadline of 23:58 is a day later.
+READY_TIME = "pickup_after"
+MAX_EARLY_US = HOUR_US
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -46,7 +49,8 @@ class TimeReader:
         """Return each column that the table has in UTC microseconds, with MISSING_US for missing or invalid times.
 
         A time without its own date, or in the hour that repeats when the clocks go back, is the first possible instant
-        at or after the row's previous time, if that is at most 12 hours later.
+        at or after the row's previous time, if that is at most 12 hours later. A ready time without a date can also be
+        just before midnight on the day before.
 
         Args:
             table: A batch with string columns.
@@ -85,9 +89,16 @@ class TimeReader:
             return [times.first, times.second]
 
         undated_us = times.first if name in self.shared_dates else np.where(is_clock, times.first, MISSING_US)
-        wall_times = pc.add(self._to_wall_times(undated_us), pa.scalar(24 * HOUR_US, pa.duration("us")))
-        next_day = localise(wall_times, self._zone_name)
-        return [times.first, times.second, next_day.first, next_day.second]
+        wall_times = self._to_wall_times(undated_us)
+        day = pa.scalar(24 * HOUR_US, pa.duration("us"))
+        next_day = localise(pc.add(wall_times, day), self._zone_name)
+
+        first_us = times.first
+        if name == READY_TIME:
+            day_before_us = localise(pc.subtract(wall_times, day), self._zone_name).second
+            is_just_before = (day_before_us < start_us) & (start_us <= day_before_us + MAX_EARLY_US)
+            first_us = np.where(is_just_before, day_before_us, first_us)
+        return [first_us, times.second, next_day.first, next_day.second]
 
     @property
     def _zone_name(self) -> str:

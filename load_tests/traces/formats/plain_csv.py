@@ -372,7 +372,8 @@ def _read_shifts(path: Path, layout: Layout, tally: Tally) -> pa.Table:
         for problem, invalid in (
             ("courier_id is missing", pc.is_null(table["courier_id"]).to_numpy(zero_copy_only=False)),
             (
-                "online_time must be before offline_time, both with a time zone",
+                "online_time must be before offline_time, both with a time zone, and each with its own date if they are"
+                " more than 12 h apart",
                 (online_us == MISSING_US) | (offline_us == MISSING_US) | (offline_us <= online_us),
             ),
             ("latitude must be a number from -90 to 90", ~(np.abs(latitude) <= 90)),
