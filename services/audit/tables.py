@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping
 from typing import Literal, NamedTuple
 
@@ -35,6 +36,9 @@ SIGNED_COLUMNS = ("pickup_latitude", "pickup_longitude", "income_gap", "shift_ti
 TIME_FORMAT = "%Y-%m-%dT%H:%M:%S%.6fZ"
 # In a smaller table, one trip can equal the sum of the others by chance.
 MIN_ROWS_FOR_SUM = 5
+# A total can be followed by a few rows, such as an average or the date of the export.
+MAX_FOOTER_ROWS = 4
+SUM_LABEL = re.compile(r"(grand )?(totals?|totale|totaal|sum|summe|suma|gesamt) ?:?", re.IGNORECASE)
 MAX_VALUE = 1e9
 BLANKS = ["", "-", "NaN", "nan", "NA", "N/A", "n/a", "NULL", "null"]
 
@@ -161,20 +165,37 @@ class _Parser:
         self._label = label
 
     def drop_sum_row(self, amounts: Collection[str]) -> None:
-        """Drop the last row if it adds up the others, as a spreadsheet's total does."""
+        """Drop a row near the end that adds up those above it, as a spreadsheet's total does, and any rows below."""
         columns = [self._read_text(name).cast(pl.Float64, strict=False) for name in amounts if name in self.table]
-        totals = [column for column in columns if column[:-1].count() > 1 and column[-1]]
-        # Allow for amounts that a spreadsheet displays rounded, but adds up exactly.
-        if not totals or any(
-            abs(column[:-1].sum() - column[-1]) > 0.005 * len(column) ** 0.5 + 0.005 for column in totals
-        ):
+        last_rows = range(len(self.table))[-MAX_FOOTER_ROWS:]
+        row = next((row for row in last_rows if self._is_sum(row, columns)), None)
+        if row is None:
             return
 
-        has_gap = any(column[-1] is None and not column[:-1].has_nulls() for column in self.table)
-        if has_gap or len(self.table) >= MIN_ROWS_FOR_SUM:
+        if row == last_rows[-1]:
             self.notes.append(f"Skipped the last row of the {self._label} table, because it is the sum of the others.")
-            self.table = self.table[:-1]
-            self.is_valid = self.is_valid[:-1]
+        else:
+            self.notes.append(f"Skipped the {self._label} table from row {row + 1}, which is the sum of those above.")
+        self.table = self.table[:row]
+        self.is_valid = self.is_valid[:row]
+
+    def _is_sum(self, row: int, amounts: Collection[pl.Series]) -> bool:
+        totals = [column for column in amounts if column[row] and column[:row].count() > 1]
+        if not totals:
+            return False
+
+        # A labelled total may be rounded, or leave out some rows.
+        if any(SUM_LABEL.fullmatch(column[row] or "") for column in self.table.select(pl.col(pl.String))):
+            return any((column[:row].abs() < abs(column[row])).all() for column in totals)
+
+        # Allow for amounts that a spreadsheet displays rounded, but adds up exactly.
+        tolerance = (row**0.5 + 1) / 2 / get_minor_units_per_unit(self.units.currency)
+        is_last = not any(column[row + 1 :].count() for column in amounts)
+        if not is_last or any(abs(column[:row].sum() - column[row]) > tolerance for column in totals):
+            return False
+
+        has_gap = any(column[row] is None and not column[:row].has_nulls() for column in self.table)
+        return has_gap or row + 1 >= MIN_ROWS_FOR_SUM
 
     def parse_columns(self, schema: Mapping[str, pl.DataType], by: Collection[str]) -> None:
         """Convert the table to the schema, filling absent columns with nulls and keeping the extra ones in ``by``."""
