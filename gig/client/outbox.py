@@ -70,6 +70,16 @@ class Entry:
         return str(getattr(body, "job_id", _OTHER))
 
     @property
+    def is_answer(self) -> bool:
+        """Whether the message answers an offer."""
+        return isinstance(self.message, pb.ConnectRequest) and self.message.HasField("answer")
+
+    @property
+    def fixes(self) -> int:
+        """The number of GPS fixes in the message."""
+        return len(self.message.locations.latitudes) if isinstance(self.message, pb.ConnectRequest) else 0
+
+    @property
     def ends_shift(self) -> bool:
         """Whether the message is a request to go offline."""
         return isinstance(self.message, pb.ConnectRequest) and self.message.HasField("go_offline")
@@ -81,6 +91,9 @@ class Entry:
 MAX_WAITING_MESSAGES = 10_000
 # Only every Nth location batch requests an acknowledgement, which also covers the batches before it.
 ACK_EVERY = 6
+# No further location batch is sent while this many fixes are unacknowledged. The server slows down a long backlog, and
+# an answer to an offer can overtake only the batches that have not been sent.
+MAX_FIXES_IN_FLIGHT = 100
 
 
 class Outbox:
@@ -88,7 +101,7 @@ class Outbox:
 
     Messages are sent in order, and each waits for the response to the previous one unless that was a location batch. A
     postponed message blocks later messages for the same job, as well as any request to go offline. All other messages
-    can overtake it.
+    can overtake it. An answer to an offer overtakes every message that has not been sent.
     """
 
     def __init__(self, storage: Storage | None = None) -> None:
@@ -104,6 +117,7 @@ class Outbox:
         self._resend_queue = deque[Entry]()
         # Messages up to this key always request an acknowledgement, because the app is waiting for them.
         self._awaited_place = 0
+        self._answers = [entry for entry in self._entries.values() if entry.is_answer]
 
     def __len__(self) -> int:
         return len(self._entries)
@@ -136,6 +150,8 @@ class Outbox:
 
         entry = Entry(self.storage.add(message), message)
         self._entries[entry.place] = entry
+        if entry.is_answer:
+            self._answers.append(entry)
         return entry
 
     def begin_stream(self, handled_number: int) -> None:
@@ -163,9 +179,9 @@ class Outbox:
         if isinstance(entry.message, pb.ConnectRequest):
             entry.number = self.storage.give_number(entry.place)
             entry.message.number = entry.number
-            can_wait = entry.subject == _POSITIONS and entry.place > self._awaited_place
-            entry.message.skip_ack = can_wait and entry.number % ACK_EVERY != 0
             self._numbered[entry.number] = entry
+            can_wait = entry.subject == _POSITIONS and entry.place > self._awaited_place and not self._is_window_full()
+            entry.message.skip_ack = can_wait and entry.number % ACK_EVERY != 0
         entry.state = State.SENT
         return entry
 
@@ -204,23 +220,30 @@ class Outbox:
         for entry in entries:
             del self._entries[entry.place]
             self._numbered.pop(entry.number, None)
+        self._answers = [entry for entry in self._answers if entry.place in self._entries]
+
+    def _is_window_full(self) -> bool:
+        return sum(entry.fixes for entry in self._numbered.values()) >= MAX_FIXES_IN_FLIGHT
 
     def _find_next(self) -> Entry | None:
         """Return the first message that may be sent now, or None."""
+        if any(entry.subject != _POSITIONS for entry in self._numbered.values()):
+            return None  # only a location batch can be followed before the server has responded to it
+        if self._answers and self._answers[0].state is State.WAITING:
+            return self._answers[0]
+
         blocked_subjects = set[str]()
         for entry in self._entries.values():
             subject = entry.subject
             if entry.number:
-                # This message is awaiting a response, which blocks later messages unless it is a location batch.
-                if subject != _POSITIONS:
-                    return None
-            elif entry.state is not State.WAITING or subject in blocked_subjects:
+                continue
+            if entry.state is not State.WAITING or subject in blocked_subjects:
                 blocked_subjects.add(subject)
             elif blocked_subjects and entry.ends_shift:
                 # Going offline releases jobs that have not been picked up, and a blocked message may report a pickup.
                 blocked_subjects.add(subject)
             else:
-                return entry
+                return None if subject == _POSITIONS and self._is_window_full() else entry
 
         return None
 

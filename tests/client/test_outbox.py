@@ -136,3 +136,19 @@ def test_the_file_shrinks_when_its_photos_have_left(tmp_path: Path) -> None:
         outbox = Outbox(file)
         outbox.remove(outbox.add(photo(size=2 << 20)))
         assert sum(path.stat().st_size for path in tmp_path.iterdir()) < 100_000
+
+
+def test_an_answer_overtakes_a_backlog_of_fixes_but_a_report_does_not() -> None:
+    outbox = Outbox()
+    batches = [outbox.add(pb.ConnectRequest(locations={"latitudes": [1.0] * 30})) for _ in range(10)]
+    report = outbox.add(step())
+    assert list(iter(outbox.take, None)) == batches[:4]
+    assert not batches[3].message.skip_ack
+
+    answer = outbox.add(pb.ConnectRequest(answer={"offer_id": "offer"}))
+    assert list(iter(outbox.take, None)) == [answer]
+
+    later = []
+    while outbox.acknowledge(100):
+        later += iter(outbox.take, None)
+    assert later == [*batches[4:], report]

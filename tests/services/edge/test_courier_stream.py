@@ -139,15 +139,17 @@ async def test_a_message_without_a_valid_number_never_reaches_the_worker() -> No
     assert app.received[-1].refusal.status.message.endswith("hello: must be sent only once")
 
 
-async def test_positions_beyond_the_limit_are_refused_and_later_ones_accepted() -> None:
+async def test_a_backlog_of_positions_is_slowed_down_and_loses_nothing() -> None:
     def batch(number: int, count: int) -> bytes:
         locations = pb.LocationBatch(latitudes=[1.0] * count, longitudes=[1.0] * count)
         return pb.ConnectRequest(number=number, locations=locations).SerializeToString()
 
     worker = Worker()
-    await run(App(HELLO.SerializeToString(), batch(1, 900), batch(2, 900), batch(3, 1)), worker, pings_per_second=1)
-    assert [number for number, _ in worker.handled] == [1, 3]
-    assert worker.refused == [2]
+    two_hours = [batch(number, 900) for number in range(1, 9)]
+    report = pb.ConnectRequest(number=10, go_offline=pb.GoOffline()).SerializeToString()
+    await run(App(HELLO.SerializeToString(), *two_hours, batch(9, 3), report), worker)
+    assert [number for number, _ in worker.handled] == list(range(1, 11))
+    assert worker.refused == []
 
 
 @pytest.mark.parametrize(
