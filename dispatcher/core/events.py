@@ -201,6 +201,7 @@ EVENT_KINDS: dict[str, EventKind] = require_exhaustive(
             _PERSON, "courier_id", "courier_id", Use.MEASURES | Use.ACTIVITY, about_person=True
         ),
         "courier_destination_set": EventKind(_PERSON, "courier_id", "courier_id", Use.NONE, about_person=True),
+        "evidence_saved": EventKind(_PERSON, "courier_id", "courier_id", Use.NONE, about_person=True),
         "courier_clock_estimated": EventKind(_PERSON, "courier_id", "courier_id", Use.NONE, about_person=True),
         "queue_joined": EventKind(_PERSON, "courier_id", "courier_id", Use.MEASURES, about_person=True),
         "queue_left": EventKind(_PERSON, "courier_id", "courier_id", Use.MEASURES, about_person=True),

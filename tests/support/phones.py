@@ -59,6 +59,12 @@ class PhoneBench(MarketHarness):
             Phones(lambda _: self._trail.get_sightings(1), self._positions_e7, lambda _: self._fix)
         )
 
+    def restart_as_planned(self) -> None:
+        """Save the evidence, as a server does when it stops, and then restart."""
+        self.take(self.market.decide_suspension(self.now))
+        self.restart()
+        self.take(self.market.decide_resumption(self.now, secret=b""))
+
     def _get_delta(self, _now_us: int) -> PositionDelta:
         """Return Bo's live position if it differs from the log, as a server does for each round."""
         if self._fix is None:

@@ -12,7 +12,7 @@ from dispatcher.core.exhaustive import require_known_keys
 from gig.v1 import pb
 
 # Events that have a courier ID but are unrelated to the courier's work.
-_TECHNICAL_EVENTS = frozenset({"courier_clock_estimated"})
+_TECHNICAL_EVENTS = frozenset({"courier_clock_estimated", "evidence_saved"})
 
 _IdReader = Callable[[Any], Sequence[str]]
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, duration_us, occurred_time, occurred_us, tap_us, timestamp_us
 from dispatcher.market.job_model.stops import open_stops
 from dispatcher.market.shared.reservations import update_reserved_columns
@@ -63,6 +64,7 @@ def courier_online(state: MarketState, event: Event) -> None:
     state.columns.begin_at(body.courier_number, body.latitude_e7, body.longitude_e7, position_us)
     position = state.columns.last_point(body.courier_number)
     state.clocks.setdefault(body.courier_id, Clock()).begin_shift(state.time_us, state.policy.version, position)
+    state.clocks[body.courier_id].saved_away_us = None
     open_online_period(state, courier)
 
     if old_courier is not None and old_courier.job_ids:
@@ -184,6 +186,13 @@ def courier_destination_set(state: MarketState, event: Event) -> None:
 
     state.columns.set_home(state.courier_index[body.courier_id], courier)
     refresh_courier(state, courier)
+
+
+def evidence_saved(state: MarketState, event: Event) -> None:
+    body = event.evidence_saved
+    state.payments.evidence.update({job.job_id: copy_message(job.evidence) for job in body.jobs})
+    if body.HasField("away"):
+        state.clocks[body.courier_id].saved_away_us = duration_us(body.away)
 
 
 def courier_clock_estimated(state: MarketState, event: Event) -> None:

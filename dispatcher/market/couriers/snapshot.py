@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dispatcher.core.messages import copy_message
-from dispatcher.core.times import timestamp, timestamp_us
+from dispatcher.core.times import duration, duration_us, timestamp, timestamp_us
 from dispatcher.market.job_model.stops import to_point
 from dispatcher.market.state.couriers import Clock
 from gig.v1 import pb
@@ -18,6 +18,7 @@ def save_clock(courier_id: str, clock: Clock) -> pb.CourierClock:
         period_us=clock.period_us,
         trip_metres=clock.trip_metres,
         away_us=clock.away_us,
+        saved_away=None if clock.saved_away_us is None else duration(clock.saved_away_us),
         engaged_metres=clock.engaged_metres,
         earned_minor_units=clock.earned,
         shift_top_up_minor_units=clock.shift_top_up,
@@ -57,4 +58,5 @@ def restore_clock(record: pb.CourierClock) -> Clock:
         period_end_us=timestamp_us(record.period_end),
         trip_metres=record.trip_metres,
         away_us=record.away_us,
+        saved_away_us=duration_us(record.saved_away) if record.HasField("saved_away") else None,
     )

@@ -177,6 +177,7 @@ _APPLIERS: dict[str, Callable[[MarketState, Event], None]] = require_exhaustive(
         "courier_closing": couriers.courier_closing,
         "courier_offline": couriers.courier_offline,
         "courier_destination_set": couriers.courier_destination_set,
+        "evidence_saved": couriers.evidence_saved,
         "courier_clock_estimated": couriers.courier_clock_estimated,
         "queue_joined": couriers.queue_joined,
         "queue_left": couriers.queue_left,

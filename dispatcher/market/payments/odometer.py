@@ -1,7 +1,7 @@
 """Track each courier's GPS-verified distance and time, which limit how much the platform can pay out.
 
 All of a courier's jobs share one odometer, so no distance or time is counted twice. Because GPS fixes are kept only in
-memory, the reading is written to the event log after each stop.
+memory, the reading is written to the event log after each stop, and before a planned restart.
 """
 
 from __future__ import annotations
@@ -93,7 +93,8 @@ class Odometer:
         reading: The reading to write to the event log.
     """
 
-    def __init__(self, state: MarketState, courier_id: str, now_us: int) -> None:
+    def __init__(self, state: MarketState, courier_id: str, now_us: int, *, first_fix_us: int = 0) -> None:
+        """Read the odometer, as if the fixes before ``first_fix_us`` had been lost."""
         self._state = state
         self._courier_id = courier_id
         self._now_us = now_us
@@ -105,7 +106,7 @@ class Odometer:
 
         # A job that was restored after lost contact can predate the current shift.
         since_us = min(timestamp_us(courier.online_time), self._began_us)
-        self.sightings = get_trail(state, courier_id, since_us // 1000 * 1000)  # rounded down to a millisecond
+        self.sightings = get_trail(state, courier_id, max(since_us // 1000 * 1000, first_fix_us))  # fixes are in ms
         self._sent_us = self.sightings.times_us
 
         # The trail is lost on restart, so start from the last logged position if that is older.
@@ -128,6 +129,21 @@ class Odometer:
         metres, seconds = self._compute_unused(self._began_us)
         reading.used_metres = self.total.metres - metres
         reading.used_seconds = self.total.seconds - seconds
+
+    def read_before_restart(self) -> pb.OdometerReading:
+        """Return a reading that makes up for the distance and time that a restart would lose.
+
+        After a restart, the odometer bridges the gap from the last logged position to the next fix. The reading keeps
+        its time so that this still happens, for a phone that is locked or has no signal, and adds only the difference.
+        """
+        last_fix_us = int(self.sightings.times_us.max(initial=0))
+        bridged = Odometer(self._state, self._courier_id, self._now_us, first_fix_us=last_fix_us).total
+
+        reading = copy_message(self._state.clocks[self._courier_id].odometer or pb.OdometerReading())
+        reading.metres += max(self.total.metres - bridged.metres, 0)
+        reading.seconds += max(self.total.seconds - bridged.seconds, 0)
+        reading.used_metres, reading.used_seconds = self.reading.used_metres, self.reading.used_seconds
+        return reading
 
     def has_moved(self, job: pb.Job) -> bool:
         """Return whether the courier has moved since they accepted a job."""

@@ -332,6 +332,8 @@ class Clock:
     # Pay period totals: engaged metres with a load, and time away (``time_away_us``) during finished shifts.
     trip_metres: int = 0
     away_us: int = 0
+    # The time away in the current shift, if it was recorded before a restart.
+    saved_away_us: int | None = None
 
     @property
     def leg_start_us(self) -> int:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
+from dataclasses import replace
 
 import grpc
 import numpy as np
@@ -140,6 +141,7 @@ async def test_a_live_run_and_its_replay_make_the_same_events_byte_for_byte(
         day = Day(market, seed=7)
         await day.run(cycles=size(12, 40), cycle_s=size(20.0, 8.0))
         live = (await market.log())[len(opening) :]
+        kept = replace(kept, positions=kept.positions.copy())  # stopping reads the phones too
 
     offline = await asyncio.to_thread(events_offline, kept)
     assert [one.WhichOneof("body") for one in offline] == [one.WhichOneof("body") for one in live]
