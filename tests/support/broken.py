@@ -21,7 +21,7 @@ from matching.solve.assignment import Assignment
 from matching.solve.round import solve
 from services.runtime.clock import MarketClock
 from services.runtime.metrics import ServiceMetrics
-from services.worker.attention.items import find_rare_items
+from services.worker.attention.items import find_problems
 from services.worker.dispatch.rounds import Rounds
 from services.worker.dispatch.ticks import Ticks
 from services.worker.market_host import MarketHost
@@ -122,7 +122,7 @@ class BrokenMarket:
 
     def set_aside(self) -> set[str]:
         """Return the subjects that operators see as set aside."""
-        items = find_rare_items(self.host.overview)
+        items, _, _ = find_problems(self.host.overview)
         return {item.subject for item in items if item.kind == pb.ATTENTION_KIND_QUARANTINED}
 
 

@@ -17,6 +17,7 @@ from dispatcher.market.queries.fleet import (
     suitable_couriers,
 )
 from dispatcher.market.queries.jobs import (
+    all_series,
     awaiting_jobs,
     cancellation_fee,
     cash_differences,
@@ -42,7 +43,6 @@ from dispatcher.market.queries.jobs import (
     long_stays,
     lost_jobs,
     meetings,
-    newest_series,
     offers,
     pickup_waits,
     planned_job_ids,
@@ -152,6 +152,7 @@ __all__ = [
     "accepts_positions",
     "account",
     "admission_problems",
+    "all_series",
     "announced_policy",
     "arrival_after_pickup",
     "awaiting_jobs",
@@ -225,7 +226,6 @@ __all__ = [
     "lost_jobs",
     "meetings",
     "new_couriers",
-    "newest_series",
     "numbers_by_id",
     "offers",
     "online_couriers",

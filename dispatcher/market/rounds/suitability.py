@@ -26,6 +26,8 @@ from matching.problem import TOLERANCE_S, Problem
 MAX_JOBS_AHEAD = 100
 MAX_POOLING_COURIERS = 5
 
+FIRST_COURIERS = 100
+
 
 def find_suitable(state: MarketState, job_ids: Iterable[str], numbers: Ints, now_us: int) -> Iterator[Ints]:
     """Yield, for each job, the suitable couriers among ``numbers`` (ascending), however busy or far away they are.
@@ -42,8 +44,10 @@ def is_anyone_capable(state: MarketState, job_id: str, numbers: Ints, now_us: in
 
     A client can probe this with quotes, so it must not depend on positions, blocks or when a shift ends.
     """
-    problem = _build_problem(state, [job_id], numbers, PositionDelta.none(), now_us)
-    return bool(next(_iter_capable(problem)).any())
+    # Nearly every job suits one of the first couriers, which saves building the columns of a large fleet.
+    parts = [numbers[:FIRST_COURIERS], numbers[FIRST_COURIERS:]] if numbers.size > FIRST_COURIERS else [numbers]
+    problems = (_build_problem(state, [job_id], part, PositionDelta.none(), now_us) for part in parts)
+    return any(next(_iter_capable(problem)).any() for problem in problems)
 
 
 def estimate_pickup_us(

@@ -154,6 +154,9 @@ class Connection(web.RequestHandler):
         self._connections.remove(self)
         self._abort_after(None)
         super().connection_lost(exc)
+        # asyncio's transport can keep its own bound methods after it closes, and has no public way to drop them.
+        for name in ("_read_ready_cb", "_write_ready"):
+            getattr(self._socket, "__dict__", {}).pop(name, None)
 
     def data_received(self, data: bytes) -> None:
         if self._is_idle:

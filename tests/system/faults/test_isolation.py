@@ -27,7 +27,7 @@ from geo.zones.zone_set import ZoneSet
 from gig.v1 import pb
 from matching.solve import round as solving
 from services.runtime.failures import Loop
-from services.worker.attention.items import find_rare_items
+from services.worker.attention.items import find_problems
 from services.worker.streams import messages
 from services.worker.streams.watches import JobWatches
 from tests.sizes import costly
@@ -279,9 +279,9 @@ async def test_the_attention_list_names_quarantined_subjects_and_stuck_jobs(pool
         with breaking((problem, "build_job_columns", lambda queue, *_rest: "j1" in queue)):
             await market.online(1)
             await market.round()
-            found = {(item.kind, item.subject) for item in find_rare_items(market.host.overview)}
+            found = {(item.kind, item.subject) for item in find_problems(market.host.overview)[0]}
             assert found == {(1, "j1")}
-        for item in find_rare_items(market.host.overview):
+        for item in find_problems(market.host.overview)[0]:
             assert item.id in item.sentence
             assert "j1" in item.sentence
             assert item.HasField("since")
@@ -291,7 +291,7 @@ async def test_a_job_without_couriers_nearby_is_stuck_after_half_of_the_longest_
     async with broken_market(pool) as market:
 
         def stuck() -> list[pb.AttentionItem]:
-            return [item for item in find_rare_items(market.host.overview) if item.kind == pb.ATTENTION_KIND_STUCK_JOB]
+            return [item for item in find_problems(market.host.overview)[0] if item.kind == pb.ATTENTION_KIND_STUCK_JOB]
 
         await market.place(1)
         half_s = queries.policy(market.host.market).jobs.max_wait.seconds / 2

@@ -78,7 +78,7 @@ def test_tracking_and_late_pickups_use_the_lesser_time_for_the_leg_under_way(her
     shown = JobCouriers(lambda: bench.market, index, lambda _: Sightings.none()).track(["job"], bench.now)["job"]
     pickup_us, dropoff_us = shown.times_us.values()
     with patch("dispatcher.market.queries.jobs.is_pickup_late") as is_pickup_late:
-        LatePickups().find(bench.market, ["job"], bench.now)
+        LatePickups().check(bench.market, ["job"], bench.now)
     _, delay_us, *_ = is_pickup_late.call_args.args
 
     lesser_s = min(model_s(route_m(here)), route_m(here) / 5.5)
