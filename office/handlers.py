@@ -12,7 +12,6 @@ import asyncpg
 from dispatcher.market import queries
 from office.addresses.handlers import Addresses
 from office.addresses.index import MAX_CONCURRENT_QUERIES, AddressIndex
-from office.addresses.parsing import get_zone_country
 from office.addresses.ranking import AddressSource
 from office.billing import handlers as billing
 from office.desk.board import Board, list_candidates
@@ -26,6 +25,7 @@ from office.imports.reader import OrderReader
 from office.reports.handlers import Reports
 from services.calls.call import Call
 from services.calls.contract import SERVICES, get_method_path, to_python_name
+from services.runtime.local_times import get_zone_country
 from services.runtime.warm_process import WarmProcess
 from services.worker.market_host import MarketHost
 from services.worker.methods.page_tokens import DEFAULT_PAGE_SIZE

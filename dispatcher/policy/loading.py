@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import tomllib
 from collections.abc import Collection, Iterator, Sequence
 from functools import cache
 from importlib import resources
@@ -20,7 +19,7 @@ from dispatcher.core.messages import copy_message, get_descriptor
 from dispatcher.core.money import is_currency
 from dispatcher.core.price_lists import EXTRA_KEY, get_row_key
 from dispatcher.core.times import duration_us, timestamp_us
-from dispatcher.core.toml_files import decode_toml
+from dispatcher.core.toml_files import parse_toml, read_toml_text
 from dispatcher.core.validation import Violation, find_message_violations
 from dispatcher.core.validation.json_values import find_json_violations
 from dispatcher.policy.defaults import fill_in, get_policy_time_zone
@@ -110,7 +109,7 @@ def load_with_statute(name_or_path: str, statute: str, running: pb.Policy | None
 
 def _read_file(path: Path) -> str:
     try:
-        return decode_toml(path.read_bytes())
+        return read_toml_text(path)
     except (OSError, ValueError) as error:
         raise PolicyError(
             f"cannot read policy {str(path)!r} ({error}). The presets are {', '.join(operator_presets())}"
@@ -164,9 +163,9 @@ def _to_tables(policy: pb.Policy) -> Tables:
 def _parse_toml(text: str, origin: str) -> Tables:
     """Parse TOML source, raising PolicyError if it is malformed."""
     try:
-        return tomllib.loads(text)
+        return parse_toml(text)
     # ValueError covers both invalid TOML and integers that exceed Python's digit limit.
-    except (ValueError, RecursionError) as error:
+    except ValueError as error:
         raise PolicyError(f"{origin}: {error}") from error
 
 

@@ -68,10 +68,10 @@ class DuplicateIds:
             self._first_batch = ids
             return np.zeros(len(ids), bool)
 
-        seen_keys = _hash_ids(self._first_batch) if self._seen_keys is None else self._seen_keys
+        seen_keys = np.sort(_hash_ids(self._first_batch)) if self._seen_keys is None else self._seen_keys
         keys = _hash_ids(ids)
-        self._seen_keys = np.union1d(seen_keys, keys)
-        return np.isin(keys, seen_keys)
+        self._seen_keys = np.sort(np.concatenate([seen_keys, keys]))
+        return np.asarray(np.searchsorted(seen_keys, keys, "right") > np.searchsorted(seen_keys, keys))
 
 
 def drop_repeated_shifts(shifts: pa.Table, tally: Tally) -> pa.Table:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +22,9 @@ from services.runtime.progress import ProgressCallback
 # The exceptions that pyarrow raises for an unreadable table. UnicodeDecodeError covers text that is not UTF-8.
 ARROW_ERRORS = (pa.ArrowException, OSError, UnicodeDecodeError)
 BATCH_ROWS = 65_536
+# The limits for a table that is read into memory. A month of New York's ride-hailing trips has 20 million rows.
+MAX_ROWS = 25_000_000
+MAX_BYTES = 4 << 30
 MISSING_US = np.iinfo(np.int64).min
 MAX_TRIP_US = 12 * 3600 * SECOND
 METRES_PER_MILE = 1609.344
@@ -97,6 +101,25 @@ def _decode_categories(column: pa.Array) -> pa.Array:
     return column.dictionary_decode() if pa.types.is_dictionary(column.type) else column
 
 
+def read_parquet_table(path: Path, max_rows: int = MAX_ROWS) -> pa.Table:
+    """Read a whole Parquet file, unless the size that it declares is over the limit. Raise TraceError."""
+    try:
+        with pq.ParquetFile(path) as file:
+            metadata = file.metadata
+            check_row_count(path, metadata.num_rows, max_rows)
+            if sum(metadata.row_group(index).total_byte_size for index in range(metadata.num_row_groups)) > MAX_BYTES:
+                raise TraceError(f"{path}: is larger than {MAX_BYTES >> 30} GiB when unpacked: keep fewer columns")
+            return file.read()
+    except ARROW_ERRORS as error:
+        raise TraceError(f"{path}: cannot be read as Parquet: {error}") from error
+
+
+def check_row_count(path: Path, rows: int, max_rows: int = MAX_ROWS) -> None:
+    """Raise TraceError if a table has too many rows to be kept in memory."""
+    if rows > max_rows:
+        raise TraceError(f"{path}: has more than {max_rows:,} rows: select a shorter period")
+
+
 def read_parquet_names(path: Path) -> set[str]:
     """Return a Parquet file's column names in lower case, or an empty set if it cannot be read as Parquet."""
     try:
@@ -125,6 +148,9 @@ def to_floats(column: pa.ChunkedArray) -> Floats:
     Raises TraceError for any other column type.
     """
     if is_text(column):
+        with suppress(pa.ArrowInvalid):  # this is much faster, but fails at the first invalid cell
+            numbers = to_floats(column.cast(pa.float64()))
+            return np.where(np.isfinite(numbers), numbers, np.nan)
         column = pc.utf8_trim_whitespace(column)
         column = pc.if_else(pc.match_substring_regex(column, NUMBER), column, None)
     elif not any(kind(column.type) for kind in NUMBERS):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import tomllib
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import UTC, datetime
@@ -15,15 +14,15 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from pydantic import BaseModel, ConfigDict, Field, field_validator
 
-from dispatcher.core.toml_files import decode_toml
-from load_tests.traces.csv_tables import find_encoding, has_semicolons, normalise_name
+from dispatcher.core.toml_files import parse_toml, read_toml_text
+from load_tests.traces.csv_tables import find_encoding, has_semicolons, normalise_name, without_gz
 from load_tests.traces.errors import TraceError, wrap_settings_errors
 from load_tests.traces.number_columns import LAYOUT_ADVICE, NumberReader
 from load_tests.traces.schema import REQUESTS, SHIFTS, Tally
 from load_tests.traces.time_columns import DateOrder
 from load_tests.traces.written_times import TimeReader
-from office.addresses.parsing import get_zone_country
 from services.runtime.csv_files import get_code_page
+from services.runtime.local_times import get_zone_country
 
 # Maps columns of amounts in major currency units, such as "12,50 €", to the schema columns that they populate.
 AMOUNTS = {name: f"recorded_{name}_minor" for name in ("fare", "pay", "tip")}
@@ -88,7 +87,7 @@ class Notation(BaseModel):
     ) -> TimeReader:
         """Return the reader for a table's times. ``batches`` reads its time columns, mapped from ``origins``."""
         day_first = self.day_first
-        if day_first is None and (match := re.match(r"[^%]*%([dm])", self.time_format or "")):
+        if day_first is None and (match := re.search(r"^[^%]*%([dm])", self.time_format or "")):
             day_first = match[1] == "d"
 
         uses = Counter(normalise_name(part) for origin in origins.values() for part in list_parts(origin))
@@ -148,7 +147,7 @@ def _require_known_columns(columns: dict[str, Origin], names: list[str]) -> dict
 
 def layout_path(path: Path) -> Path:
     """Return the path of a CSV file's layout file."""
-    return path.with_suffix(".layout.toml")
+    return without_gz(path).with_suffix(".layout.toml")
 
 
 def read_layout(path: Path) -> Layout:
@@ -158,7 +157,7 @@ def read_layout(path: Path) -> Layout:
         return Layout()
 
     with wrap_settings_errors(file):
-        return Layout.model_validate(tomllib.loads(decode_toml(file.read_bytes())))
+        return Layout.model_validate(parse_toml(read_toml_text(file)))
 
 
 def find_unread_columns(table: pa.Table, known: Collection[str], origins: Mapping[str, Origin]) -> list[str]:

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import codecs
+import gzip
 import io
 import re
 import unicodedata
 import weakref
+import zlib
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 from time import perf_counter, sleep
+from typing import IO, cast
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -33,12 +36,25 @@ MAX_HEADER_LENGTH = 1 << 16
 BLOCK_BYTES = 1 << 22
 # The maximum time to wait for Arrow's threads after reading.
 MAX_RELEASE_S = 1.0
+# Real tables expand by a factor of 5 to 20. Every compressed file is allowed FREE_BYTES on top of this ratio.
+MAX_COMPRESSION_RATIO = 100
+FREE_BYTES = 32 << 20
+READ_ERRORS = (OSError, EOFError, zlib.error)
 UNCLOSED_QUOTE = 'has a quote (") that is not closed, so the following rows would be lost; remove it or close it'
 
 
 def is_csv(path: Path) -> bool:
-    """Return whether the file has the extension of a delimited text file."""
-    return path.suffix.lower() in SUFFIXES
+    """Return whether the file has the extension of a delimited text file, optionally followed by .gz."""
+    return without_gz(path).suffix.lower() in SUFFIXES
+
+
+def without_gz(path: Path) -> Path:
+    """Return the name that a file would have when unpacked, which its companion files are named after."""
+    return path.with_suffix("") if path.suffix == ".gz" else path
+
+
+def _open(path: Path) -> IO[bytes]:
+    return cast(IO[bytes], gzip.open(path) if path.suffix == ".gz" else path.open("rb"))
 
 
 def read_csv_names(path: Path, encoding: str | None = None) -> list[str]:
@@ -56,10 +72,10 @@ def has_semicolons(path: Path) -> bool:
 def find_encoding(path: Path, code_page: str | None = None) -> str:
     """Detect a file's encoding as ``detect_encoding`` does. Raise TraceError if the file cannot be opened."""
     try:
-        with path.open("rb") as stream:
+        with _open(path) as stream:
             return detect_encoding(stream, code_page)
-    except OSError as error:
-        raise TraceError(f"{path}: cannot be read: {error.strerror}") from error
+    except READ_ERRORS as error:
+        raise TraceError(f"{path}: cannot be read: {getattr(error, 'strerror', None) or error}") from error
 
 
 def read_csv_batches(
@@ -94,6 +110,8 @@ def read_csv_batches(
         raise TraceError(f"{path}: duplicate columns: {', '.join(duplicates)}")
 
     types = {name: pa.string() for name in names}
+    size = path.stat().st_size
+    bytes_read = 0
     rows_read = 0
     row_errors: list[str] = []
     last_value = ""
@@ -117,7 +135,7 @@ def read_csv_batches(
     file = None
     try:
         # Transcoding to UTF-8 can triple the size of the text.
-        block_size = min(BLOCK_BYTES, 3 * path.stat().st_size + 1)
+        block_size = BLOCK_BYTES if path.suffix == ".gz" else min(BLOCK_BYTES, 3 * size + 1)
         file = pa_csv.open_csv(
             path,
             read_options=pa_csv.ReadOptions(
@@ -140,6 +158,9 @@ def read_csv_batches(
             if batch.num_rows:
                 last_value = batch.columns[-1][-1].as_py() or ""
             rows_read += batch.num_rows
+            bytes_read += batch.nbytes
+            if bytes_read > FREE_BYTES + MAX_COMPRESSION_RATIO * size:
+                raise TraceError(f"{path}: expands more than {MAX_COMPRESSION_RATIO} times: unpack it if you trust it")
             report(None)
             yield _drop_empty_rows(pa.table(list(map(_trim_cells, batch.columns)), names=names))
 
@@ -159,8 +180,8 @@ def read_csv_batches(
 
 
 def _ends_with_quote(path: Path) -> bool:
-    with path.open("rb") as file:
-        file.seek(max(path.stat().st_size - MAX_HEADER_LENGTH, 0))
+    with _open(path) as file:
+        file.seek(max(file.seek(0, io.SEEK_END) - MAX_HEADER_LENGTH, 0))
         return file.read().rstrip(b"\r\n\0 ").endswith(b'"')  # UTF-16 adds null bytes.
 
 
@@ -201,7 +222,7 @@ def _trim_cells(column: pa.Array) -> pa.Array:
 
 def _read_head(path: Path, encoding: str | None = None) -> tuple[Header | None, list[str]]:
     """Return the header (None if the file cannot be read) and the first non-empty lines after it."""
-    with suppress(OSError, UnicodeError), path.open("rb") as stream:
+    with suppress(*READ_ERRORS, UnicodeError), _open(path) as stream:
         encoding = encoding or detect_encoding(io.BytesIO(stream.read(MAX_HEADER_LENGTH)))
         stream.seek(0)
         with open_as_text(stream, encoding) as file:

@@ -36,7 +36,7 @@ def wrap_settings_errors(origin: object) -> Iterator[None]:
             field = ".".join(map(str, problem["loc"]))
             problems.append(f"{field}: {problem['msg']}")
         raise TraceError(f"{origin}: {'; '.join(problems)}") from error
-    except (OSError, ValueError, RecursionError) as error:  # ValueError: invalid TOML, or a number with too many digits
+    except (OSError, ValueError) as error:  # ValueError: invalid TOML, or a number with too many digits
         raise TraceError(f"{origin}: {error}") from error
 
 

@@ -12,7 +12,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from load_tests.traces.checks import clear_impossible_amounts, drop_repeated_shifts, find_invalid_shift_values
-from load_tests.traces.columns import fold_keywords
+from load_tests.traces.columns import check_row_count, fold_keywords
 from load_tests.traces.csv_layout import layout_path
 from load_tests.traces.csv_tables import MAX_HEADER_LENGTH, is_csv, read_csv_names
 from load_tests.traces.errors import TraceError
@@ -154,7 +154,13 @@ def read_trace(
         TraceError: The trace cannot be read.
     """
     source = open_trace(path, options, format_name, report)
-    batches = list(source.batches)
+    batches = []
+    rows = 0
+    for batch in source.batches:
+        rows += batch.num_rows
+        check_row_count(path, rows)
+        batches.append(batch)
+
     requests = pa.concat_tables(batches) if batches else REQUESTS.empty_table()
     requests = requests.take(pc.sort_indices(requests, [("request_time", "ascending")])).combine_chunks()
 
@@ -274,7 +280,7 @@ def _find_encoding_problem(path: Path) -> str:
         head = file.read(MAX_HEADER_LENGTH)
     if not head.strip():
         return "the file is empty"
-    if head.startswith(COMPRESSED):
+    if head.startswith(COMPRESSED) and not (is_csv(path) and read_csv_names(path) and path.suffix == ".gz"):
         return "the file is compressed: unpack it first"
 
     names = read_csv_names(path)

@@ -20,6 +20,8 @@ from load_tests.traces.schema import TIME
 from load_tests.traces.time_columns import DateOrder, LocalTimes, localise, to_iso_dates
 from services.runtime.local_times import YEAR_LAST, parse_time, to_instants
 
+# Arrow's time zone rules end in 2037.
+LOCAL_ISO = r"^20([012]\d|3[0-6])-\d\d-\d\d[ T]\d\d:[\d:.]+$"
 ONLY_DATE = re.compile(r"(\d{8}|\d{10}|\d{4}-[\dW-]{5}) ?[A-Za-z]*")
 ONLY_CLOCK = r"^\d\d?:\d\d(:\d\d(\.\d+)?)?(\p{Z}?[AaPp]\.?[Mm]\.?)?$"
 # Goods can be ready shortly before they are requested, as at 23:58 for 00:02. A deadline of 23:58 is a day later.
@@ -116,6 +118,12 @@ class TimeReader:
         with suppress(pa.ArrowInvalid):  # Arrow is much faster, but reads only ISO 8601 with an offset
             times_us = to_utc_us(column.cast(TIME))
             return LocalTimes(times_us, times_us, no_rows)
+
+        if self.zone and not notation and pc.all(pc.match_substring_regex(column, LOCAL_ISO)).as_py():
+            with suppress(pa.ArrowInvalid):  # it also fails for a time that the clocks skip, which is read below
+                naive = column.cast(pa.timestamp("us"))
+                pc.assume_timezone(naive, self.zone.key, ambiguous="earliest")
+                return localise(naive, self.zone.key)
 
         texts = pa.chunked_array([column.unique()])
         stated = [_parse_stated(text, notation) for text in texts.to_pylist()] if notation else [None] * len(texts)

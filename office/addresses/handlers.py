@@ -23,7 +23,7 @@ from dispatcher.market.job_model.stops import to_point
 from geo.units import Point
 from geo.zones.zone_set import Rule, ZoneSet
 from gig.v1 import pb
-from office.addresses.parsing import get_zone_country, has_note, split_note
+from office.addresses.parsing import has_note, split_note
 from office.addresses.ranking import (
     MAX_LABEL_LENGTH,
     AddressSource,
@@ -34,6 +34,7 @@ from office.addresses.ranking import (
 )
 from office.addresses.recipients import Recipients
 from services.calls.call import Call
+from services.runtime.local_times import get_zone_country
 from services.worker.host.idempotency import build_request_key
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.office_methods import NO_GEOCODER, find_places_to_geocode

@@ -6,11 +6,8 @@ import re
 from collections import Counter
 from collections.abc import Collection, Sequence
 from functools import cache
-from zoneinfo import ZoneInfo
 
-import phonenumbers
 from babel import Locale
-from babel.core import get_global
 
 from services.routing.street_names import FILLERS, extract_digits, join_words, to_terms
 
@@ -243,10 +240,3 @@ def _load_country_codes() -> dict[str, str]:
 
     aliases = {"usa": "US", "principatdandorra": "AD"} | dict.fromkeys(("uk", "england", "scotland", "wales"), "GB")
     return codes | aliases
-
-
-def get_zone_country(zone: ZoneInfo) -> str | None:
-    """Return a time zone's country code, such as "DE", or None if it is unknown."""
-    zone_name = get_global("zone_aliases").get(zone.key, zone.key)
-    code: str = get_global("zone_territories").get(zone_name, "")
-    return code if code in phonenumbers.SUPPORTED_REGIONS else None

@@ -32,7 +32,7 @@ from office.desk.overview import (
 from services.runtime.warm_process import WarmProcess
 from services.worker.recovery.snapshots import restore_latest
 
-# Timeout for one call, in wall-clock seconds.
+# The CPU time limit for one call, in seconds.
 LIMIT_S = 60.0
 # Wall-clock seconds that one call may spend replaying. It then returns its progress, and the next call resumes.
 READ_LIMIT_S = 8.0

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import signal
 from concurrent.futures import BrokenExecutor
 
 from office.imports.headings import Naming
@@ -12,7 +11,7 @@ from services.runtime.warm_process import WarmProcess
 
 # CSV files up to this size are parsed in-process, which takes only a few milliseconds.
 MAX_INLINE_BYTES = 10_000
-# The CPU time limit per file in the child process. A wall-clock limit would reject valid files on a busy machine.
+# The CPU time limit per file in the child process.
 CPU_LIMIT_S = 8.0
 
 
@@ -20,8 +19,7 @@ class OrderReader:
     """Parses files in a killable child process, because even a few KiB of XLSX can keep openpyxl busy for minutes."""
 
     def __init__(self, limit_s: float = CPU_LIMIT_S) -> None:
-        self._process = WarmProcess()
-        self._limit_s = limit_s
+        self._process = WarmProcess(call_limit_s=limit_s)
         # Cache the last result, because each page of an import resends the whole file.
         self._last_read: tuple[tuple[bytes, Naming | None, str | None], OrderList] | None = None
 
@@ -38,20 +36,11 @@ class OrderReader:
             return self._last_read[1]
 
         try:
-            orders = await self._process.run(_read_with_cpu_limit, *arguments, self._limit_s)
-        except BrokenExecutor:
+            orders = await self._process.run(read_orders, *arguments)
+        except (TimeoutError, BrokenExecutor):
             raise build_unreadable_error(
                 "took too long to read: copy the orders into a new file, or save it as CSV"
             ) from None
 
         self._last_read = (arguments, orders)
         return orders
-
-
-def _read_with_cpu_limit(content: bytes, naming: Naming | None, country: str | None, limit_s: float) -> OrderList:
-    """Read the orders in a file. The OS kills this process if it exceeds the CPU time limit."""
-    signal.setitimer(signal.ITIMER_PROF, limit_s)
-    try:
-        return read_orders(content, naming, country)
-    finally:
-        signal.setitimer(signal.ITIMER_PROF, 0)

@@ -23,7 +23,7 @@ MAX_SHEET_ROWS = 5_000
 MAX_SHEET_COLUMNS = 200
 # The number of rows to search for the header, which may be preceded by titles.
 HEADER_ROWS = 20
-# An XLSX file is a ZIP archive. 500 orders take less than 1 MiB when unpacked.
+# An XLSX file is a ZIP archive. 1,000 orders take less than 2 MiB when unpacked.
 MAX_UNPACKED_BYTES = 4 << 20
 ZIP_MAGIC = b"PK\x03\x04"
 _OLD_EXCEL_MAGIC = b"\xd0\xcf\x11\xe0"

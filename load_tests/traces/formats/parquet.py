@@ -16,7 +16,7 @@ import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
 from load_tests.traces.checks import DuplicateIds, find_invalid_request_values
-from load_tests.traces.columns import ARROW_ERRORS, BATCH_ROWS, find_valid_rows, get_places
+from load_tests.traces.columns import ARROW_ERRORS, BATCH_ROWS, find_valid_rows, get_places, read_parquet_table
 from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import ACTIONS, GOODS, OFFERS, REQUESTS, SHIFTS, STOPS, Tally, build_table
 from load_tests.traces.source import Format, Judge, Plane, ReadOptions, TraceMetadata, TraceSource
@@ -135,11 +135,7 @@ def _read_optional_table(path: Path, schema: pa.Schema) -> pa.Table:
 
 
 def _read_table(path: Path, schema: pa.Schema) -> pa.Table:
-    try:
-        table = pq.read_table(path)
-    except ARROW_ERRORS as error:
-        raise TraceError(f"{path}: cannot be read as Parquet: {error}") from error
-
+    table = read_parquet_table(path)
     _check_schema(path, table.schema, schema)
     return build_table(schema, dict(zip(table.column_names, table.columns, strict=True)))
 

@@ -42,7 +42,7 @@ from load_tests.traces.csv_layout import (
     read_layout,
     rename_columns,
 )
-from load_tests.traces.csv_tables import is_csv, normalise_name, read_csv_batches, read_csv_names
+from load_tests.traces.csv_tables import is_csv, normalise_name, read_csv_batches, read_csv_names, without_gz
 from load_tests.traces.errors import TraceError
 from load_tests.traces.request_stops import LOADS
 from load_tests.traces.schema import GOODS, REQUESTS, SHIFTS, STOPS, TIME, WINDOWS, Tally, build_table
@@ -211,7 +211,7 @@ encoding, decimal_separator, day_first, and the tables columns and shift_columns
             layout = layout.model_copy(update={"day_first": options.day_first})
         has_shifts = _shifts_path(path).exists()
         metadata = TraceMetadata(
-            name=path.stem,
+            name=without_gz(path).stem,
             format=self.name,
             source=f"the file {path.name}",
             currency=layout.currency,
@@ -225,7 +225,7 @@ encoding, decimal_separator, day_first, and the tables columns and shift_columns
             batches=self._read_batches(path, layout, tally, report),
             tally=tally,
             shifts=partial(_read_shifts, path, layout, tally),
-            stops=partial(_read_stops, path.with_suffix(".stops.csv"), layout, tally),
+            stops=partial(_read_stops, without_gz(path).with_suffix(".stops.csv"), layout, tally),
         )
 
     def _read_batches(self, path: Path, layout: Layout, tally: Tally, report: ProgressCallback) -> Iterator[pa.Table]:
@@ -348,7 +348,7 @@ def _find_invalid_rows(
 
 
 def _shifts_path(path: Path) -> Path:
-    return path.with_suffix(".shifts.csv")
+    return without_gz(path).with_suffix(".shifts.csv")
 
 
 def _read_shifts(path: Path, layout: Layout, tally: Tally) -> pa.Table:

@@ -19,7 +19,7 @@ from itertools import islice
 from pathlib import Path, PurePosixPath
 from typing import IO, Literal
 
-from load_tests.traces.csv_tables import MAX_HEADER_LENGTH, SUFFIXES
+from load_tests.traces.csv_tables import FREE_BYTES, MAX_COMPRESSION_RATIO, MAX_HEADER_LENGTH, SUFFIXES
 from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import Tally
 from services.runtime.csv_files import detect_encoding, detect_separator, open_as_text
@@ -285,9 +285,6 @@ MAX_FILES = 10_000
 MAX_ZIP_DEPTH = 4
 MAX_INNER_ZIP_BYTES = 128 * MB
 MAX_UNPACKED_BYTES = 2048 * MB
-# Real archives expand by a factor of 5 to 20. Every archive is allowed FREE_BYTES on top of this ratio.
-MAX_COMPRESSION_RATIO = 100
-FREE_BYTES = 32 * MB
 # zipfile raises RuntimeError for unsupported features, and ValueError for corrupt offsets and names.
 _READ_ERRORS = (zipfile.BadZipFile, zlib.error, csv.Error, EOFError, OSError, RuntimeError, ValueError, OverflowError)
 

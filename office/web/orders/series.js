@@ -183,7 +183,10 @@ function openSeries(clientId, onChanged, pinParts) {
     { hidden: true },
     gettext("No recurring orders. To create one, choose “Repeat” in a new order."),
   );
-  const seriesOf = async (id) => (await ask("JobService/ListSeries", { clientId: id })).series ?? [];
+  const seriesOf = async (id, pageToken = "") => {
+    const { series = [], nextPageToken } = await ask("JobService/ListSeries", { clientId: id, pageToken });
+    return nextPageToken ? [...(await seriesOf(id, nextPageToken)), ...series] : series;
+  };
   // Fetch the series again before acting, because a job may have been placed since the list was loaded.
   const actionOf = (series) => (work) =>
     attempting(error, async () => {

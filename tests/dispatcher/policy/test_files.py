@@ -94,3 +94,9 @@ def test_an_urgent_surcharge_without_a_delay_is_not_a_repeated_row() -> None:
     tariff = '{ kind = "JOB_KIND_RIDE", urgent = 100, urgent_within = "0s", zone_prices = [{ amount = 50 }] }'
     policy = policies.parse(f'extends = "plain"\nfares = [{tariff}]\npays = [{{ kind = "JOB_KIND_RIDE" }}]', "old")
     assert [extra.amount for extra in policy.fares[0].extras] == [50, 100]
+
+
+@pytest.mark.parametrize("part", ["a", '"a b"', " 'a.' "])
+def test_a_key_with_thousands_of_parts_is_refused_before_it_is_parsed(part) -> None:
+    with pytest.raises(PolicyError, match="the key in line 2 has more than 32 parts"):
+        policies.parse("\n" + ".".join([part] * 5000) + " = 1", "long")

@@ -295,7 +295,7 @@ def with_long_text(length: int, cells: int) -> bytes:
     [
         (b"colour\nred\n", 'name a column "address"'),
         (b'address,notes\nx,"open\ny,z\n', "quotation mark in row 2"),
-        (b"address\n" + b"x\n" * 501, "at most 500"),
+        (b"address\n" + b"x\n" * 1001, "at most 1,?000"),
         (b"\xd0\xcf\x11\xe0 and more", "save it as unprotected XLSX"),
         (with_long_text(5 << 20, cells=0), "too large when unpacked"),
         (with_long_text(50_000, cells=100), "too large when unpacked"),

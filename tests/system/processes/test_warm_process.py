@@ -6,6 +6,7 @@ import asyncio
 import multiprocessing
 import os
 import signal
+import time
 from concurrent.futures import BrokenExecutor
 from contextlib import closing
 from multiprocessing.connection import wait
@@ -99,9 +100,10 @@ async def test_a_call_that_takes_too_long_ends_with_its_process() -> None:
     before = set(multiprocessing.active_children())
     try:
         with pytest.raises(TimeoutError):
-            await process.run(signal.pause)
+            await process.run(sum, range(10**15))
         for child in set(multiprocessing.active_children()) - before:
             assert await asyncio.to_thread(wait, [child.sentinel], LIMIT_S)
+        await process.run(time.sleep, 0.2)  # waiting for a core uses no CPU time
     finally:
         process.close()
 
