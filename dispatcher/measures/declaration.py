@@ -2,7 +2,6 @@
 
     @measure(
         "nudges",
-        number=35,
         family=Family.GOVERNMENTALITY,
         name="Nudges",
         unit=Unit.COUNT,
@@ -15,7 +14,7 @@
         "The docstring is the description of the measure."
         return reading[Nudges].sent
 
-Declarations can go in any module under dispatcher/measures/catalogue.
+Declarations can go in any module under dispatcher/measures/catalogue. Add the slug to ORDER in registry.py.
 """
 
 from __future__ import annotations
@@ -173,7 +172,6 @@ class Measure:
     """
 
     slug: str
-    number: int
     name: str
     family: Family
     unit: Unit
@@ -211,7 +209,6 @@ MEASURES: dict[str, Measure] = {}
 def measure(
     slug: str,
     *,
-    number: int,
     family: Family,
     name: str,
     unit: Unit,
@@ -228,7 +225,6 @@ def measure(
 
     Args:
         slug: The stable identifier used in code, JSON and the API.
-        number: A stable numeric identifier, for older clients.
         family: The family that the measure is listed under in the catalogue.
         name: The display name.
         unit: The default unit for the values. Individual parts can override it.
@@ -242,14 +238,10 @@ def measure(
         comparable: Whether a courier's value can be compared with the market's. Pass False for market totals.
 
     Raises:
-        ValueError: The slug or number is already in use, or another accumulator has the same class name.
+        ValueError: The slug is already in use, or another accumulator has the same class name.
     """
-    for other in MEASURES.values():
-        if slug == other.slug or number == other.number:
-            next_number = max(declaration.number for declaration in MEASURES.values()) + 1
-            raise ValueError(
-                f"measure {slug!r} reuses the slug or number of {other.slug!r}; the next free number is {next_number}"
-            )
+    if slug in MEASURES:
+        raise ValueError(f"the slug {slug!r} is already in use")
 
     if accumulator is not None:
         register(accumulator)
@@ -259,7 +251,6 @@ def measure(
 
         MEASURES[slug] = Measure(
             slug=slug,
-            number=number,
             name=name,
             family=family,
             unit=unit,

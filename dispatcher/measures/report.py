@@ -43,7 +43,6 @@ def serialise_reading(reading: Reading, measures: Iterable[Measure] = CATALOGUE)
     rows = [
         {
             "slug": measure.slug,
-            "number": measure.number,
             "name": measure.name,
             "family": measure.family.value,
             "unit": measure.unit,
@@ -138,7 +137,7 @@ def _format_measure(measure: Measure) -> str:
 
     return (
         f"### {measure.name}\n\n{_wrap(measure.text)}\n"
-        + _wrap(f"- Slug: `{measure.slug}` (number {measure.number})")
+        + _wrap(f"- Slug: `{measure.slug}`")
         + _wrap(f"- Formula: {measure.formula}")
         + _wrap(f"- Window: {measure.period.value}")
         + _wrap(f"- Unit: {UNIT_WORDS[measure.unit]}")

@@ -16,16 +16,14 @@ PARTLY_EMPTY = {"exits", "nudges", "promise_hit_rate", "rating_asymmetry"}
 JARGON = re.compile(r"\b([pP]\d+w?|sd|minor units|sqrt|ln|log2)\b|[_/|²=×≤]")
 
 
-def test_each_slug_and_number_is_unique_and_each_family_has_measures() -> None:
-    assert len({one.slug for one in CATALOGUE}) == len({one.number for one in CATALOGUE}) == len(CATALOGUE)
+def test_each_slug_is_unique_and_each_family_has_measures() -> None:
+    assert len({one.slug for one in CATALOGUE}) == len(CATALOGUE)
     assert {one.family for one in CATALOGUE} == set(Family)
 
 
-@pytest.mark.parametrize(("slug", "number"), [("take_rate", 1000), ("new", 9)])
-def test_a_second_declaration_of_a_slug_or_number_is_refused(slug: str, number: int) -> None:
-    free = max(one.number for one in CATALOGUE) + 1
-    with pytest.raises(ValueError, match=f"the slug or number of 'take_rate'; the next free number is {free}"):
-        measure(slug, number=number, family=Family.AUTOMATION, name="", unit=Unit.COUNT, formula="", source="")
+def test_a_second_declaration_of_a_slug_is_refused() -> None:
+    with pytest.raises(ValueError, match="the slug 'take_rate' is already in use"):
+        measure("take_rate", family=Family.AUTOMATION, name="", unit=Unit.COUNT, formula="", source="")
 
 
 @pytest.mark.parametrize("one", CATALOGUE, ids=lambda one: one.slug)

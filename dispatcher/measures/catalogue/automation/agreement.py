@@ -58,7 +58,6 @@ class SecondOpinions:
 
 @measure(
     "reviewer_agreement",
-    number=26,
     family=Family.AUTOMATION,
     name="Reviewer agreement",
     unit=Unit.NUMBER,

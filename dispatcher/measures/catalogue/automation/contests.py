@@ -84,7 +84,6 @@ class Contests:
 
 @measure(
     "reversal_rate",
-    number=25,
     family=Family.AUTOMATION,
     name="Reversal rate",
     unit=Unit.SHARE,

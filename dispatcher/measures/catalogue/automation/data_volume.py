@@ -47,7 +47,6 @@ def _read_log_age_s(reading: Reading) -> float:
 
 @measure(
     "data_volume",
-    number=28,
     family=Family.AUTOMATION,
     name="Data volume",
     unit=Unit.COUNT,

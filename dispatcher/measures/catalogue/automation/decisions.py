@@ -186,7 +186,6 @@ class Decisions:
 
 @measure(
     "decisions",
-    number=22,
     family=Family.AUTOMATION,
     name="Decisions",
     unit=Unit.COUNT,
@@ -217,7 +216,6 @@ def decisions(reading: Reading) -> Value:
 
 @measure(
     "automation_rate",
-    number=23,
     family=Family.AUTOMATION,
     name="Automation rate",
     unit=Unit.SHARE,

@@ -81,7 +81,6 @@ def _read_absolute_errors(reading: Reading) -> Samples:
 
 @measure(
     "expected_time_error",
-    number=47,
     family=Family.AUTOMATION,
     name="ETA error",
     unit=Unit.SECONDS,
@@ -146,7 +145,6 @@ class Promises:
 
 @measure(
     "promise_hit_rate",
-    number=48,
     family=Family.AUTOMATION,
     name="On-time rate",
     unit=Unit.SHARE,

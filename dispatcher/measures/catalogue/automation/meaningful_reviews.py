@@ -63,7 +63,6 @@ def _is_meaningful(review: pb.Review, claimant_ids: list[str]) -> bool:
 
 @measure(
     "meaningful_reviews",
-    number=45,
     family=Family.AUTOMATION,
     name="Meaningful reviews",
     unit=Unit.SHARE,

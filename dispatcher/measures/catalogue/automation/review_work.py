@@ -64,7 +64,6 @@ def _read_results(reading: Reading) -> Samples:
 
 @measure(
     "review_work",
-    number=24,
     family=Family.AUTOMATION,
     name="Review work",
     unit=Unit.COUNT,

@@ -76,7 +76,6 @@ def _follow(records: Records, courier_id: str, cohort: str, since_us: int) -> No
 
 @measure(
     "exits",
-    number=37,
     family=Family.GOVERNMENTALITY,
     name="Courier churn",
     unit=Unit.SHARE,

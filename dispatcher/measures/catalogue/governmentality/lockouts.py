@@ -68,7 +68,6 @@ def _compute_locked_us(since_us: int, records: Records) -> int:
 
 @measure(
     "lockouts",
-    number=42,
     family=Family.GOVERNMENTALITY,
     name="Lockouts",
     unit=Unit.SHARE,

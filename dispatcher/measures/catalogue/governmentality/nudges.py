@@ -63,7 +63,6 @@ class Nudges:
 
 @measure(
     "nudges",
-    number=35,
     family=Family.GOVERNMENTALITY,
     name="Nudges",
     unit=Unit.COUNT,

@@ -36,7 +36,6 @@ class AnswerTimes:
 
 @measure(
     "time_to_answer",
-    number=30,
     family=Family.GOVERNMENTALITY,
     name="Offer response time",
     unit=Unit.SECONDS,

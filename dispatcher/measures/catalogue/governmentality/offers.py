@@ -28,7 +28,6 @@ def _read_courier_offers(courier: CourierRecord, _records: Records) -> Values:
 
 @measure(
     "offers",
-    number=29,
     family=Family.GOVERNMENTALITY,
     name="Offers",
     unit=Unit.COUNT,
@@ -68,7 +67,6 @@ def _read_courier_frequency(courier: CourierRecord, _records: Records) -> Values
 
 @measure(
     "offer_frequency",
-    number=33,
     family=Family.GOVERNMENTALITY,
     name="Offer frequency",
     unit=Unit.COUNT,

@@ -64,7 +64,6 @@ def count_accounts(reading: Reading) -> dict[str, float]:
 
 @measure(
     "standing",
-    number=38,
     family=Family.GOVERNMENTALITY,
     name="Standing",
     unit=Unit.COUNT,

@@ -24,7 +24,6 @@ def _read_courier_lost_time(courier: CourierRecord, _records: Records) -> Values
 
 @measure(
     "displaced_risk",
-    number=40,
     family=Family.GOVERNMENTALITY,
     name="Displaced risk",
     unit=Unit.SECONDS,
@@ -55,7 +54,6 @@ def _read_courier_unpaid_share(courier: CourierRecord, _records: Records) -> Val
 
 @measure(
     "unpaid_commanded_time",
-    number=41,
     family=Family.GOVERNMENTALITY,
     name="Unpaid on-duty time",
     unit=Unit.SHARE,

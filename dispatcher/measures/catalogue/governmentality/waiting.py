@@ -11,7 +11,6 @@ from dispatcher.measures.units import Unit
 
 @measure(
     "idle_periods",
-    number=34,
     family=Family.GOVERNMENTALITY,
     name="Waiting for jobs",
     unit=Unit.SECONDS,
@@ -36,7 +35,6 @@ def _read_long_shifts(reading: Reading) -> Samples:
 
 @measure(
     "long_days",
-    number=39,
     family=Family.GOVERNMENTALITY,
     name="Long days",
     unit=Unit.COUNT,

@@ -44,7 +44,6 @@ class TakenOffers:
 
 @measure(
     "taken_offers",
-    number=60,
     family=Family.GOVERNMENTALITY,
     name="Offers taken by others",
     unit=Unit.SHARE,
@@ -73,7 +72,6 @@ def taken_offers(reading: Reading) -> Value:
 
 @measure(
     "time_to_accept",
-    number=61,
     family=Family.AUTOMATION,
     name="Time to accept",
     unit=Unit.SECONDS,

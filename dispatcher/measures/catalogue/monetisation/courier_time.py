@@ -35,7 +35,6 @@ def _read_courier_time(courier: CourierRecord, _records: Records) -> Values:
 
 @measure(
     "courier_time",
-    number=1,
     family=Family.MONETISATION,
     name="Courier time",
     unit=Unit.SECONDS,
@@ -68,7 +67,6 @@ def _read_courier_utilisation(courier: CourierRecord, _records: Records) -> Valu
 
 @measure(
     "utilisation",
-    number=2,
     family=Family.MONETISATION,
     name="Utilisation",
     unit=Unit.SHARE,
@@ -113,7 +111,6 @@ def _read_courier_unpaid_share(courier: CourierRecord, _records: Records) -> Val
 
 @measure(
     "unpaid_time",
-    number=3,
     family=Family.MONETISATION,
     name="Unpaid time",
     unit=Unit.SHARE,
@@ -161,7 +158,6 @@ def share_by_hour(population: Population) -> float | None:
 
 @measure(
     "paid_by_hour",
-    number=62,
     period=Period.WEEK,
     family=Family.MONETISATION,
     name="Couriers paid by the hour",

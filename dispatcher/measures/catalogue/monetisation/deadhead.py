@@ -21,7 +21,6 @@ def read_metres(reading: Reading) -> dict[str, float]:
 
 @measure(
     "deadhead",
-    number=12,
     family=Family.MONETISATION,
     name="Deadhead share",
     unit=Unit.SHARE,

@@ -78,7 +78,6 @@ def _read_courier_online_earnings(courier: CourierRecord, _records: Records) -> 
 
 @measure(
     "hourly_earnings_online",
-    number=4,
     period=Period.WEEK,
     family=Family.MONETISATION,
     name="Hourly earnings, online",
@@ -117,7 +116,6 @@ def _read_courier_engaged_earnings(courier: CourierRecord, _records: Records) ->
 
 @measure(
     "hourly_earnings_engaged",
-    number=5,
     period=Period.WEEK,
     family=Family.MONETISATION,
     name="Hourly earnings, engaged",

@@ -55,7 +55,6 @@ def inequality(population: Population) -> dict[str, float | None]:
 
 @measure(
     "earnings_inequality",
-    number=13,
     period=Period.WEEK,
     family=Family.MONETISATION,
     name="Inequality",
@@ -109,7 +108,6 @@ def fairness_gaps(population: Population) -> dict[str, float]:
 
 @measure(
     "earnings_fairness",
-    number=14,
     period=Period.RECENT,
     family=Family.MONETISATION,
     name="Amortised fairness",

@@ -100,7 +100,6 @@ class PayAndWork:
 
 @measure(
     "pay_coupling",
-    number=46,
     family=Family.MONETISATION,
     name="Fare-pay coupling",
     unit=Unit.SHARE,

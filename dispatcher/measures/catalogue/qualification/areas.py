@@ -142,7 +142,6 @@ def _read_zone_classes(reading: Reading, statistic: str) -> Samples:
 
 @measure(
     "area_disparity",
-    number=21,
     family=Family.QUALIFICATION,
     name="Area disparity",
     unit=Unit.FACTOR,

@@ -32,7 +32,6 @@ class RatingConsequences:
 
 @measure(
     "rating_asymmetry",
-    number=20,
     family=Family.QUALIFICATION,
     name="Rating asymmetry",
     unit=Unit.SHARE,

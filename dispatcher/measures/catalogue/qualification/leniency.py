@@ -54,7 +54,6 @@ def mean_correction(population: Population) -> float | None:
 
 @measure(
     "rater_leniency",
-    number=17,
     family=Family.QUALIFICATION,
     name="Rater leniency",
     unit=Unit.STARS,

@@ -71,7 +71,6 @@ def _read_courier_ratings(courier: CourierRecord, _records: Records) -> Values:
 
 @measure(
     "ratings_given",
-    number=15,
     family=Family.QUALIFICATION,
     name="Ratings given",
     unit=Unit.COUNT,
@@ -131,7 +130,6 @@ def compute_inflation(reading: Reading) -> dict[str, float]:
 
 @measure(
     "rating_inflation",
-    number=16,
     family=Family.QUALIFICATION,
     name="Rating inflation",
     unit=Unit.STARS,
@@ -154,7 +152,6 @@ def rating_inflation(reading: Reading) -> Value:
 
 @measure(
     "excluded_ratings",
-    number=19,
     family=Family.QUALIFICATION,
     name="Excluded ratings",
     unit=Unit.COUNT,

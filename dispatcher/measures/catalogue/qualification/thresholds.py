@@ -34,7 +34,6 @@ def score_statistics(population: Population) -> dict[str, float]:
 
 @measure(
     "scores",
-    number=65,
     period=Period.NOW,
     family=Family.QUALIFICATION,
     name="Scores",
@@ -75,7 +74,6 @@ def share_near_threshold(population: Population) -> float | None:
 
 @measure(
     "rating_pressure",
-    number=18,
     period=Period.NOW,
     family=Family.QUALIFICATION,
     name="Rating pressure",
@@ -122,7 +120,6 @@ def _read_courier_fragility(courier: CourierRecord, records: Records) -> Values:
 
 @measure(
     "threshold_fragility",
-    number=43,
     period=Period.NOW,
     family=Family.QUALIFICATION,
     name="Threshold fragility",
