@@ -75,7 +75,7 @@ def set_tax_rate(record: pb.Policy | pb.Postings, millionths: int) -> None:
     record.tax_millionths = millionths if rest else 0
 
 
-# --- Stored tariffs
+# --- Stored policies and tariffs
 
 # Stored policies and policy files can use these tariff fields instead of ``extras``.
 SURCHARGE_FIELDS = (
@@ -112,12 +112,26 @@ def convert_tariffs(tariffs: Iterable[pb.Tariff]) -> None:
         tariff.extras.extend(rows)
 
 
+def convert_policy(policy: pb.Policy) -> None:
+    """Convert a policy's tariffs, and remove its deprecated matching parameters without changing their effect."""
+    convert_tariffs((*policy.fares, *policy.pays))
+
+    matching = policy.matching
+    if matching.adaptive_reach.min_fraction == 1:  # this turned the pickup limits off
+        matching.ClearField("adaptive_reach")
+    if matching.HasField("adaptive_reach"):
+        clear_fields(matching.adaptive_reach, ("min_fraction", "available_share"))
+    if matching.plan_open_windows:
+        matching.ClearField("plan_open_windows")
+
+
 def read_prices(stored: PriceList) -> PriceList:
-    """Return a copy of a stored policy or client tariff, with its tariffs converted."""
+    """Return a copy of a stored policy or client tariff, converted to its current form."""
     converted = copy_message(stored)
-    convert_tariffs(converted.fares)
     if isinstance(converted, pb.Policy):
-        convert_tariffs(converted.pays)
+        convert_policy(converted)
+    else:
+        convert_tariffs(converted.fares)
     return converted
 
 

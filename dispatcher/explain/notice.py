@@ -19,7 +19,7 @@ from dispatcher.explain.guarantees import describe_guarantees, describe_wage, de
 from dispatcher.explain.price_list import describe_fare, describe_pay, list_shared_fares
 from dispatcher.languages import ENGLISH, N_, Language, quantities
 from dispatcher.languages.quantities import format_amount
-from dispatcher.policy.defaults import DAY_S, QUEUE_RETURN_US, has_pickup_limits
+from dispatcher.policy.defaults import DAY_S, QUEUE_RETURN_US
 from dispatcher.pricing.terms import get_policy_weights
 from gig.v1 import pb
 from matching.terms import COST_TERMS, Weights
@@ -218,7 +218,7 @@ def describe_cost_term(name: str, weights: Weights, language: Language) -> str:
 
 
 def _describe_pickup_limits(matching: pb.MatchingPolicy, language: Language) -> Iterator[str]:
-    if has_pickup_limits(matching):
+    if matching.HasField("adaptive_reach"):
         message = N_(
             "You won't be offered a distant pickup if the last 15 minutes suggest that waiting for a closer ride "
             "would be quicker. This only applies when at least {count} couriers are working."

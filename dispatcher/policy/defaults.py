@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 from google.protobuf.message import Message
 
 from dispatcher.core.messages import copy_message
-from dispatcher.core.price_lists import convert_tariffs
+from dispatcher.core.price_lists import convert_policy
 from dispatcher.core.time_zones import load_logged_zone, parse_time_zone
 from dispatcher.core.times import SECOND, duration_us
 from gig.v1 import pb
@@ -117,7 +117,7 @@ def with_defaults(policy: pb.Policy) -> pb.Policy:
 
 def fill_in(policy: pb.Policy) -> None:
     """Set any missing required parameters to their defaults. A policy that is in force always has all of them."""
-    convert_tariffs((*policy.fares, *policy.pays))
+    convert_policy(policy)
     _fill_in_seconds(policy.reviews, answer_within=REPLY_WITHIN_S, claim_limit=15 * 60)
     _fill_in_seconds(policy.standing, contest_within=180 * DAY_S)
     _fill_in_seconds(policy.jobs, longest_trip=DAY_S)
@@ -163,11 +163,6 @@ def _fill_in_seconds(section: Message, **defaults_s: int) -> None:
 
 # Default for ClientViewPolicy.home_metres.
 HOME_M = 250
-
-
-def has_pickup_limits(matching: pb.MatchingPolicy) -> bool:
-    """Return whether idle couriers may wait for a nearer ride. The deprecated ``min_fraction = 1`` means no."""
-    return matching.HasField("adaptive_reach") and matching.adaptive_reach.min_fraction != 1
 
 
 def home_m(policy: pb.Policy) -> int:

@@ -83,7 +83,7 @@ def _list_meanings(field: FieldDescriptor, inherited: str) -> list[str]:
     return [
         text
         for subfield in message.fields
-        if subfield.name not in SURCHARGE_FIELDS
+        if subfield.name not in SURCHARGE_FIELDS and not subfield.GetOptions().deprecated
         for text in _list_meanings(subfield, meaning)
     ]
 

@@ -15,7 +15,6 @@ from dispatcher.market.shared.client_limits import find_untrusted_jobs
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rounds import QueuedJob, vehicle_mask
 from dispatcher.market.travel.vehicles import filter_by_capacity
-from dispatcher.policy.defaults import has_pickup_limits
 from geo.units import Ints, Point
 from gig.v1 import pb
 from matching.problem import MISSING, RecentRides
@@ -39,7 +38,7 @@ def find_recent_rides(
         now_us: The market time, in microseconds.
     """
     matching = state.policy.matching
-    if not has_pickup_limits(matching) or _count_working(state, numbers) < matching.adaptive_reach.min_couriers:
+    if not matching.HasField("adaptive_reach") or _count_working(state, numbers) < matching.adaptive_reach.min_couriers:
         return None
 
     coordinates = np.fromiter(chain.from_iterable(_iter_pickups(state, now_us)), np.float64)
