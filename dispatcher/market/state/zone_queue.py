@@ -239,20 +239,19 @@ def _save_departures(zone: str, queue: ZoneQueue) -> list[pb.QueueDeparture]:
 
 
 def _restore_queues(members: Iterable[pb.QueueMember], departures: Iterable[pb.QueueDeparture]) -> dict[str, ZoneQueue]:
-    """Rebuild each zone's queue from a snapshot.
-
-    Snapshots from version 0.3.0 have no tickets, so places are given odd tickets and departures even ones. A departure
-    then sorts just before the first courier behind it, and every ticket is below the next event's sequence number.
-    """
+    """Rebuild each zone's queue from a snapshot. Raise ValueError if a place has no ticket."""
     places: dict[str, dict[str, QueuePlace]] = {}
     for member in members:
+        if not member.ticket:  # the migration cannot recognise a snapshot of 0.3.0 in a later version's backup
+            raise ValueError("a queue place has no ticket")
+
         queue = places.setdefault(member.zone, {})
         ranks = tuple((timestamp_us(rank.time), rank.ahead) for rank in member.ranks)
         place = QueuePlace(
             joined_us=timestamp_us(member.join_time),
             no_shows=member.no_shows,
             ranks=ranks,
-            ticket=member.ticket or 2 * len(queue) + 1,
+            ticket=member.ticket,
             since=member.departures_before,
             declines=member.declines,
         )
@@ -261,9 +260,8 @@ def _restore_queues(members: Iterable[pb.QueueMember], departures: Iterable[pb.Q
     departures_by_zone: dict[str, list[Departure]] = {}
     for departure in departures:
         zone_departures = departures_by_zone.setdefault(departure.zone, [])
-        ticket = departure.ticket or 2 * departure.position
         zone_departures.append(
-            Departure(len(zone_departures), timestamp_us(departure.time), ticket, departure.is_return)
+            Departure(len(zone_departures), timestamp_us(departure.time), departure.ticket, departure.is_return)
         )
 
     return {zone: ZoneQueue.restore(queue, departures_by_zone.get(zone, [])) for zone, queue in places.items()}

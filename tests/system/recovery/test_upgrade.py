@@ -163,6 +163,23 @@ async def test_jobs_money_and_ratings_carry_over(directory: Directory) -> None:
     assert violations(events) == []
 
 
+@every_version
+async def test_only_the_snapshots_of_0_3_0_are_dropped(directory: Directory, version: str) -> None:
+    before = await directory.connection.fetch("TABLE snapshot")
+    async with await open_pool(directory.dsn, size=1) as pool:
+        assert await pool.fetch("TABLE snapshot") == ([] if version == "0.3.0" else before)
+
+
+@pytest.mark.parametrize("version", ["0.5.0"])
+async def test_only_the_stored_audit_of_0_5_0_is_dropped(directory: Directory) -> None:
+    later = pb.AuditSummary(findings=[pb.AuditFinding(test="pay:courier")]).SerializeToString()
+    await directory.connection.execute("INSERT INTO market (market_id, epoch) VALUES ('later', 1)")
+    await directory.connection.execute(query("save_audit_summary"), "later", later)
+
+    async with await open_pool(directory.dsn, size=1) as pool:
+        assert [tuple(row) for row in await pool.fetch("TABLE audit_summary")] == [("later", later)]
+
+
 @pytest.mark.parametrize("version", ["0.3.0"])
 @every_source
 async def test_wages_and_the_reservation_carry_over(directory: Directory) -> None:
@@ -244,22 +261,16 @@ async def test_the_hold_can_be_released_and_the_ride_finished(directory: Directo
 
 @pytest.mark.parametrize("version", ["0.5.0"])
 @every_source
-async def test_the_audit_the_announcement_and_the_open_ride_carry_over(directory: Directory) -> None:
+async def test_the_announcement_and_the_open_ride_carry_over(directory: Directory) -> None:
     expected = directory.expected
     async with (
         directory.server() as server,
         directory.operator(server) as operator,
         directory.courier(server, "cy") as cy,
     ):
-        audit = (await operator.call(pb.GetMarketMeasuresRequest())).audit
+        assert not (await operator.call(pb.GetMarketMeasuresRequest())).HasField("audit")
         announced = (await operator.call(pb.GetPolicyRequest())).announced
         await complete_the_ride(directory, operator, cy)
-
-    tests = ("pay:courier", "pay:acceptance_rate", "offers:rating", "offers:acceptance_rate", "offers:just_declined")
-    kept = [finding for finding in expected["audit"]["findings"] if finding["test"] != "rising_take_rate"]
-    renamed = [finding | {"test": test} for finding, test in zip(kept, tests, strict=True)]
-    assert [MessageToDict(finding) for finding in audit.findings] == renamed
-    assert audit.create_time.ToJsonString() == expected["audit"]["create_time"]
 
     assert announced.policy.pays[0].per_km == 125
     assert announced.effective_time.ToJsonString() == expected["effective_time"]

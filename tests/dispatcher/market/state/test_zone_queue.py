@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -71,16 +72,11 @@ def test_ranks_equal_those_of_a_complete_list(moves: list[tuple[int, bool]]) -> 
     assert {name: queue.rank(name) for name in queue} == {name: place for place, name in enumerate(expected.ranks)}
 
 
-def test_a_snapshot_without_tickets_keeps_its_order_and_ranks() -> None:
-    """Version 0.3.0 wrote it, after the second of three couriers had left."""
-    members = [
-        pb.QueueMember(zone="airport", courier_id=name, ranks=[pb.QueueRank(ahead=ahead)])
-        for name, ahead in (("first", 0), ("third", 2))
-    ]
-    saved = pb.MarketSnapshot(queue_members=members, queue_departures=[pb.QueueDeparture(zone="airport", position=1)])
-    queue = ZoneQueues.restore(saved).by_zone["airport"]
-    queue.join("new", 0, 8)
-    assert [[ahead for _, ahead in queue.ranks(name)] for name in restored(queue)] == [[0], [2, 1], [2]]
+def test_a_snapshot_without_tickets_is_rejected_so_that_the_log_is_replayed() -> None:
+    """Version 0.3.0 wrote such snapshots."""
+    saved = pb.MarketSnapshot(queue_members=[pb.QueueMember(zone="airport", courier_id="first")])
+    with pytest.raises(ValueError, match="no ticket"):
+        ZoneQueues.restore(saved)
 
 
 def test_emptying_a_long_queue_takes_linear_time() -> None:

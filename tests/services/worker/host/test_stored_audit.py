@@ -7,7 +7,6 @@ from unittest.mock import Mock, patch
 
 from prometheus_client import CollectorRegistry
 
-from dispatcher.log.sql import query
 from gig.client import AsyncOperatorClient
 from gig.v1 import pb
 from services.audit import results, run_audit
@@ -65,29 +64,3 @@ async def test_an_audit_of_the_last_seven_days_reaches_the_gauges_and_a_represen
             findings = (await rita.call(pb.GetMarketMeasuresRequest())).audit.findings
         assert [finding.test for finding in findings] == list(audit.findings)
         assert (findings[0].verdict, findings[0].effect) == (pb.AUDIT_VERDICT_FOUND, 5)
-
-
-async def test_a_result_of_0_5_0_loses_its_take_rate_verdict_and_its_effects_in_other_units(coop, pool) -> None:
-    found = pb.AUDIT_VERDICT_FOUND
-    stored = pb.AuditSummary()
-    for test in ("personalised_pay", "rising_take_rate", "decline_penalty"):
-        stored.findings.add(test=test, verdict=found, effect=5, low=4, high=6)
-
-    async with coop() as served:
-        host = served.market.host
-        database = host.database.store.database
-        await database.execute(query("save_audit_summary"), host.market_id, stored.SerializeToString())
-        await host.audit.work()
-
-        metrics = ServiceCollector(lambda: [ScrapedMarket(host, Mock(rounds_failed=0))], pool).collect()
-        tests = {metric.name: {sample.labels.get("test") for sample in metric.samples} for metric in metrics}
-        token = WALLET.token("representative", "rita")
-        async with AsyncOperatorClient(f"127.0.0.1:{served.market.port}", "rita", token) as rita:
-            findings = (await rita.call(pb.GetMarketMeasuresRequest())).audit.findings
-
-    assert tests["gig_audit_verdict"] == {"pay:courier", "offers:just_declined"}
-    assert tests["gig_audit_effect"] == {"pay:courier"}
-    assert list(findings) == [
-        pb.AuditFinding(test="pay:courier", verdict=found, effect=5, low=4, high=6),
-        pb.AuditFinding(test="offers:just_declined", verdict=found),
-    ]
