@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 import secrets
 import time
-from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from urllib.parse import urlencode
 
 import segno
+from cachetools import LRUCache
 from google.rpc.code_pb2 import UNAUTHENTICATED
 from google.rpc.error_details_pb2 import ErrorInfo
 
@@ -52,12 +52,12 @@ class Devices:
         self.url = ""
 
         # The market checks every request for a sign-out, so a caller can safely be cached until their token expires.
-        self._callers: OrderedDict[str, Caller] = OrderedDict()
+        self._callers: LRUCache[str, Caller] = LRUCache(MAX_CACHED)
         # Each market's key for token check digits, and when it was last fetched (monotonic seconds).
         self._keys: dict[str, bytes] = {}
         self._key_asked_s: dict[str, float] = {}
         # (market, caller) -> (whether the caller is signed out, time of the last check)
-        self._sign_out_checks: OrderedDict[tuple[str, Caller], tuple[bool, float]] = OrderedDict()
+        self._sign_out_checks: LRUCache[tuple[str, Caller], tuple[bool, float]] = LRUCache(MAX_CACHED)
 
     async def verify_token(self, token: str) -> Caller:
         """Verify a device token and return its caller. Raises Unauthenticated, Exhausted or MarketUnavailable."""
@@ -122,8 +122,6 @@ class Devices:
                 pass  # keep the cached response
 
             self._sign_out_checks[key] = is_signed_out, now_s
-            if len(self._sign_out_checks) > MAX_CACHED:
-                self._sign_out_checks.popitem(last=False)
 
         if is_signed_out:
             raise build_signed_out_error()
@@ -205,8 +203,6 @@ class Devices:
         )
 
         self._callers[session.token] = caller
-        if len(self._callers) > MAX_CACHED:
-            self._callers.popitem(last=False)
         return session.token, caller
 
     async def _is_genuine(self, market_id: str, token: str) -> bool:

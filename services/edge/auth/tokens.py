@@ -6,7 +6,6 @@ import asyncio
 import hashlib
 import math
 import time
-from collections import OrderedDict
 from collections.abc import Iterator, Mapping
 from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import dataclass
@@ -14,6 +13,7 @@ from functools import partial
 from typing import Any
 
 import jwt
+from cachetools import LRUCache
 
 from dispatcher.core.errors import Unauthenticated
 from dispatcher.core.roles import Role
@@ -84,7 +84,7 @@ class Tokens:
         self._role_claims = role_claims
         self.provider = provider
         self._max_lifetime_s = max_lifetime_s
-        self._cache: OrderedDict[str, Caller] = OrderedDict()
+        self._cache: LRUCache[str, Caller] = LRUCache(MAX_CACHED)
         self._generation = 0
 
     async def verify_token(self, token: str) -> Caller:
@@ -103,7 +103,6 @@ class Tokens:
 
         cached = self._cache.get(token)
         if cached is not None and cached.expires_s > time.time():
-            self._cache.move_to_end(token)
             return cached
 
         signer = await self._find_signer(token)
@@ -112,8 +111,6 @@ class Tokens:
         caller = _parse_caller(token, claims, signer.role_claims, expires_s)
 
         self._cache[token] = caller
-        if len(self._cache) > MAX_CACHED:
-            self._cache.popitem(last=False)
         return caller
 
     async def verify_ignoring_expiry(self, token: str) -> Caller:

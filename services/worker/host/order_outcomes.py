@@ -6,6 +6,8 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
+from cachetools import FIFOCache
+
 from dispatcher.core.errors import DispatchError, MarketUnavailable
 from dispatcher.core.times import HOUR_US
 
@@ -19,8 +21,8 @@ class OrderOutcomes:
     def __init__(self, now_us: Callable[[], int]) -> None:
         self.rejections: Counter[str] = Counter()
         self._now_us = now_us
-        # Oldest first. The keys are hashes, so that no client ID outlives an erasure.
-        self._latest: dict[int, tuple[int, str]] = {}
+        # The keys are hashes, so that no client ID outlives an erasure.
+        self._latest: FIFOCache[int, tuple[int, str]] = FIFOCache(MAX_CLIENTS)
 
     @contextmanager
     def observe(self, client_id: str) -> Iterator[None]:
@@ -42,8 +44,4 @@ class OrderOutcomes:
         return {result: results.count(result) for result in ("accepted", "rejected")}
 
     def _remember(self, client_id: str, result: str) -> None:
-        key = hash(client_id)
-        self._latest.pop(key, None)
-        self._latest[key] = (self._now_us(), result)
-        if len(self._latest) > MAX_CLIENTS:
-            del self._latest[next(iter(self._latest))]
+        self._latest[hash(client_id)] = (self._now_us(), result)
