@@ -26,6 +26,9 @@ In 0.7.0, four deliveries have doors at 1, 2 and 4 km with $1, $2 and $35 to col
 and $1.50 a km. The desk completed Bo's. Two of Ed's were called off at the pickup, and he has returned one. Cy's was
 handed over to Di at 1.5 km. Cy's late report of the first door follows the snapshot, and waits for the desk.
 
+0.7.0 also wrote policy.toml (`gig init`), trace.zip (`gig trace generate`: 12 rides and 3 couriers) and map.zip (`gig
+travel roads` for cars, on ``StreetMap().grid(3)``).
+
 From 0.5.0 on, backup-folders.txt contained an absolute path, so it was removed from the archives and the manifests.
 """
 
