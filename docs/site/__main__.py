@@ -7,7 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from docs.site import commands, contract, python, settings, tables
+from dispatcher.measures.report import format_catalogue
+from docs.site import commands, contract, errors, python, settings, tables
 from docs.site.links import find_broken_links
 
 ROOT = Path(__file__).parents[2]
@@ -31,12 +32,14 @@ def gather_pages() -> None:
     pages = {
         "settings": settings.render_page(),
         "commands": commands.render_page(),
+        "errors": errors.render_page(errors.find_reasons()),
         "python": python.render_page(),
         "tables": tables.render_page(),
         **contract.render_pages(ROOT),
     }
     for name, text in pages.items():
         (reference / f"{name}.md").write_text(text, "utf-8")
+    (PAGES / "docs/measures.md").write_text(format_catalogue(), "utf-8")
 
 
 def main() -> int:
@@ -50,11 +53,11 @@ def main() -> int:
         print("docs: the site could not be built", file=sys.stderr)
         return 1
 
-    errors = list(find_broken_links(SITE, ROOT))
-    for error in errors:
-        print(f"docs: {error}", file=sys.stderr)
+    faults = list(find_broken_links(SITE, ROOT))
+    for fault in faults:
+        print(f"docs: {fault}", file=sys.stderr)
     print(f"To read the site, run: python3 -m http.server --directory {SITE}")
-    return 1 if errors else 0
+    return 1 if faults else 0
 
 
 if __name__ == "__main__":

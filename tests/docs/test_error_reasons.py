@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from tests.docs.error_reasons import PAGE, find_reasons, render_page, scan_module
+from docs.site.errors import find_reasons, render_page, scan_module
 
 
-def test_the_page_is_current() -> None:
-    assert PAGE.read_text("utf-8") == render_page(find_reasons()), "run `python -m tests.docs.error_reasons`"
+def test_every_reason_has_a_row_with_its_status() -> None:
+    reasons = find_reasons()
+    page = render_page(reasons)
+    assert [reason for reason in reasons if f"\n| `{reason}` | " not in page] == []
+    assert "\n| `REQUEST_ID_REUSED` | `ALREADY_EXISTS` | " in page
 
 
 def test_a_new_reason_must_be_classified() -> None:

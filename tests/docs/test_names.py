@@ -15,7 +15,9 @@ from google.protobuf.message_factory import GetMessageClass
 from pydantic import BaseModel
 from typer.main import get_command
 
+from dispatcher.measures.report import format_catalogue
 from dispatcher.policy import loading
+from docs.site import errors
 from gig import client, research
 from gig.v1 import pb
 from load_tests.simulation.behaviour.settings import Behaviour
@@ -40,6 +42,13 @@ TOML = re.compile(r"^```toml\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 GOOGLE_MESSAGES = {"BadRequest", "ErrorInfo", "RetryInfo"}
 FILE_ENDINGS = {"csv", "html", "js", "json", "md", "parquet", "proto", "py", "sql", "toml"}
+
+
+@cache
+def read_pages() -> dict[str, str]:
+    """Return the text of each written page, and of the generated pages that contain prose."""
+    generated = {"measures": format_catalogue(), "errors": errors.EXPLANATIONS.read_text("utf-8")}
+    return {page: (ROOT / page).read_text("utf-8") for page in PAGES} | generated
 
 
 # --- Commands
@@ -130,7 +139,7 @@ def unknown_policy_keys(text: str) -> list[str]:
 
 @pytest.mark.parametrize("unknown", [unknown_commands, unknown_methods, unknown_policy_keys])
 def test_the_pages_name_only_what_exists(unknown: Callable[[str], list[str]]) -> None:
-    found = {page: unknown((ROOT / page).read_text("utf-8")) for page in PAGES}
+    found = {page: unknown(text) for page, text in read_pages().items()}
     assert {page: names for page, names in found.items() if names} == {}
 
 

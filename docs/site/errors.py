@@ -1,6 +1,6 @@
-"""Generate docs/reference/errors.md. Run `python -m tests.docs.error_reasons` to update the page.
+"""Generate the reference of error reasons.
 
-Reasons and status codes come from the source code, and their explanations from error_reasons.toml.
+Reasons and status codes come from the source code, and their explanations from errors.toml.
 """
 
 from __future__ import annotations
@@ -26,9 +26,8 @@ from ratings.standing import Level
 from services.calls.errors import _CODES, invalid_argument, with_reason
 from services.edge.http.requests import HttpRefusal
 from services.edge.limits.limits import Limits
-from tests.support.sources import ROOT
 
-PAGE = ROOT / "docs/reference/errors.md"
+ROOT = Path(__file__).parents[2]
 EXPLANATIONS = Path(__file__).with_suffix(".toml")
 SERVER_PACKAGES = ("dispatcher", "office", "services")
 
@@ -165,7 +164,7 @@ def _get_name(node: ast.expr | None) -> str:
 
 
 def render_page(statuses: Mapping[str, set[str]]) -> str:
-    """Return the page. Raise ValueError unless error_reasons.toml lists exactly these reasons."""
+    """Return the page. Raise ValueError unless errors.toml lists exactly these reasons."""
     content = tomllib.loads(EXPLANATIONS.read_text("utf-8"))
     other = content["other"]
     listed = set(other["reasons"]).union(*content["apps"].values())
@@ -186,7 +185,3 @@ def render_page(statuses: Mapping[str, set[str]]) -> str:
     parts.append(other["introduction"])
     parts.append(format_table(["reason", "status"], map(format_cells, sorted(other["reasons"]))))
     return "\n".join(parts)
-
-
-if __name__ == "__main__":
-    PAGE.write_text(render_page(find_reasons()), "utf-8")
