@@ -1,7 +1,7 @@
 """Encode events as Merkle tree leaves that are unaffected by erasure and retention.
 
 The leaf for an existing event must never change, because that would invalidate checkpoints that people have saved. The
-format is described in decision record 22, "A tamper-evident event log".
+format is described under "A tamper-evident event log" in docs/design/decisions.md.
 """
 
 from __future__ import annotations
