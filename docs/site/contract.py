@@ -28,12 +28,12 @@ from services.calls.methods import METHOD_TABLE
 PACKAGE = "gig.v1"
 # Snapshots are not part of the public API.
 INTERNAL_FILES = ("snapshot",)
-EXAMPLES = Path(__file__).parents[1] / "reference/examples.md"
+EXAMPLES = Path(__file__).parents[1] / "reference/contract.md"
 _EXAMPLE = re.compile(r"""call "\$(\w+)" (\S+) '([^']*)'\n```\s+```json\n([^`]*)\n```""")
 
 
 class Example(NamedTuple):
-    """A call from the examples page. ``token`` is a shell variable's name, and the bodies are JSON."""
+    """A call from the API examples. ``token`` is a shell variable's name, and the bodies are JSON."""
 
     token: str
     method: str
@@ -42,7 +42,7 @@ class Example(NamedTuple):
 
 
 def read_examples() -> list[Example]:
-    """Return the calls on the examples page, in order."""
+    """Return the calls of the API examples, in order."""
     return [Example(*groups) for groups in _EXAMPLE.findall(EXAMPLES.read_text("utf-8"))]
 
 
@@ -70,7 +70,7 @@ def _render_service(service: ServiceDescriptor, comments: Mapping[str, str]) -> 
     for method in service.methods:
         yield f"## {get_method_path(method)}\n"
         if example := examples.get(get_method_path(method)):
-            yield f"[Example](examples.md) request:\n\n```json\n{example.request}\n```\n"
+            yield f"[Example](contract.md#examples) request:\n\n```json\n{example.request}\n```\n"
             yield f"Response, abridged:\n\n```json\n{example.response}\n```\n"
         if comment := comments.get(method.full_name):
             yield f"{comment}\n"

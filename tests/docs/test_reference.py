@@ -31,7 +31,7 @@ def test_every_method_has_a_section_with_its_comment_messages_and_callers(pages:
         page = pages[Path(method.containing_service.file.name).stem]
         assert f"\n## {path}\n" in page
     assert "## JobService/CancelJob\n\nCancels a job" in pages["job_service"], "the comment follows the heading"
-    assert "## JobService/PlaceJob\n\n[Example](examples.md) request:\n\n```json\n{" in pages["job_service"]
+    assert "## JobService/PlaceJob\n\n[Example](contract.md#examples) request:\n\n```json\n{" in pages["job_service"]
     assert "```\n\nPlaces a job." in pages["job_service"]
     assert "- Request: [PlaceJobRequest](job_service.md#PlaceJobRequest)\n" in pages["job_service"]
     assert "- Callers: client (about themselves), vendor (about themselves), operator\n" in pages["job_service"]

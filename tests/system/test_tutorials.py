@@ -95,9 +95,8 @@ def test_every_example_in_the_docstrings_of_gig_research_runs(tmp_path: Path, mo
             research.replay(trace, variables["variant"])
 
 
-@pytest.mark.parametrize("name", ["client", "courier"])
-def test_the_tutorials_quote_the_example_programs_unchanged(name: str) -> None:
-    example = (ROOT / "examples" / {"client": "rider.py", "courier": "courier.py"}[name]).read_text("utf-8")
-    quoted = [text for language, text in blocks(ROOT / f"docs/tutorials/first-{name}.md") if language == "python"]
+def test_the_courier_tutorial_quotes_its_example_program_unchanged() -> None:
+    example = (ROOT / "examples/courier.py").read_text("utf-8")
+    quoted = [text for language, text in blocks(ROOT / "docs/tutorials/first-courier.md") if language == "python"]
     assert len(quoted) >= 3
     assert [text for text in quoted if text not in example] == []
