@@ -4,8 +4,6 @@ All of a courier's jobs share one odometer, so no distance or time is counted tw
 memory, the reading is written to the event log after each stop, and before a planned restart.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator
 from dataclasses import replace
@@ -23,6 +21,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.plans import route_metres
 from dispatcher.market.travel.whereabouts import TRAIL_GAP_US
 from dispatcher.pricing.choice import get_pay_share
+from dispatcher.pricing.prices import sum_surge
 from dispatcher.pricing.tariffs import (
     BASIS_POINTS,
     LOAD_EXTRAS,
@@ -249,6 +248,9 @@ def _compute_worth(state: MarketState, job: pb.Job, metres: int, seconds: int) -
         by_tariff = share.of(by_tariff)
 
     fixed_pay = sum(line.minor_units for line in job.pay.lines if line.kind in (*TRIP_EXTRAS, PERCENTAGE))
+    # The client normally funds surge pay, but an operator's discount moves part of it to the platform.
+    if job.discount_basis_points:
+        fixed_pay += sum_surge(job.pay)
     by_tariff += fixed_pay * metres // trip_m
 
     # GPS cannot verify the load that a client declares, so load surcharges can at most double the trip's earnings.

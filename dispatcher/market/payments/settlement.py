@@ -4,8 +4,6 @@ Command handlers draft events with the full amounts, and the market then passes 
 keeps evidence checks out of the code that ends jobs and shifts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from math import ceil
@@ -33,7 +31,15 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.whereabouts import TRAIL_GAP_US, is_ride_pickup
 from dispatcher.pricing import floors
-from dispatcher.pricing.prices import METER, TOP_UP, Waiting, compute_pay_share, count_follow_up, undo_discount
+from dispatcher.pricing.prices import (
+    METER,
+    TOP_UP,
+    Waiting,
+    compute_own_tariff_saving,
+    compute_pay_share,
+    count_follow_up,
+    undo_discount,
+)
 from dispatcher.pricing.tariffs import BASIS_POINTS, MAX_SUM, div_round_half_up, get_full_line
 from gig.v1 import pb
 
@@ -370,6 +376,7 @@ def _check_final_fare(bill: _Bill, job: pb.Job, finding: Finding, cash_fare: int
     unproven = min(job.end_here_minor_units, ceil(estimate * (1 - finding.share)))
     limit = estimate - unproven if unproven > HOLD_TOLERANCE * finding.share * estimate else estimate
     if meter_lines:
+        limit += compute_own_tariff_saving(job) * limit // max(estimate, 1)  # a taximeter shows the policy's fare
         limit += limit * METER_TOLERANCE_PERCENT // 100
 
     excess = min(fare - limit, compute_unpaid(job, fare) - cash_fare)

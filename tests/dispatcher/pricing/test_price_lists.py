@@ -1,13 +1,11 @@
 """Classes, extras, shares and discounts hold wherever a job is priced."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from pathlib import Path
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -207,6 +205,8 @@ RIDES = st.fixed_dictionaries(
 
 
 @costly()
+@example({"persons": 1, "metres": 600, "wait_s": 0, "longer_m": 0, "surge": 1, "meter": 950}, 1000, 300)
+@example({"persons": 1, "metres": 600, "wait_s": 0, "longer_m": 1500, "surge": 1.5, "meter": 0}, 10_000, 300)
 @given(RIDES, st.sampled_from([1000, 3333, 10_000]), st.sampled_from([300, 5000]))
 def test_pay_is_the_share_of_the_list_fare_whatever_the_client_s_terms(ride, discount, own_base) -> None:
     usual = drive(terms=None, **ride)
