@@ -1,7 +1,5 @@
 """The build hook of both wheels: generates the code of proto/gig/v1, so that it is never checked in and never stale."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import sysconfig

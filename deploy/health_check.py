@@ -1,7 +1,5 @@
 """Exit with code 0 if the process of this container responds: the health check of deploy/Containerfile."""
 
-from __future__ import annotations
-
 import os
 import ssl
 import sys

@@ -1,9 +1,6 @@
 """Helpers for fixed-point coordinates and integer columns."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
-from typing import TypeVar
 
 import numpy as np
 import numpy.typing as npt
@@ -17,7 +14,6 @@ Floats = npt.NDArray[np.float64]
 Ints = npt.NDArray[np.int64]
 # Latitude and longitude in degrees, or y and x on a plane.
 Point = tuple[float, float]
-Whole = TypeVar("Whole", int, Ints)
 
 # Coordinates (degrees or metres) are clamped so that the difference between two fixed-point values fits in int64.
 MAX_COORDINATE = 4e11
@@ -58,7 +54,7 @@ def from_e7_array(values: Ints) -> Floats:
     return values / E7
 
 
-def round_to_grid_e7(values: Whole, decimals: int) -> Whole:
+def round_to_grid_e7[Whole: (int, Ints)](values: Whole, decimals: int) -> Whole:
     """Round fixed-point degrees of any shape to ``decimals`` places. Two places give a grid of about 1 km."""
     grid: int = E7 // 10**decimals
     return (values + grid // 2) // grid * grid

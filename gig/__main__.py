@@ -1,7 +1,5 @@
 """Entry point for the `gig` command, which first checks that none of the project's packages are shadowed."""
 
-from __future__ import annotations
-
 import sys
 
 from gig._imports import require_own_packages

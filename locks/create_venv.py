@@ -1,17 +1,16 @@
-"""Create the virtual environment with a supported Python. Usage: python3 locks/create_venv.py FOLDER.
+"""Create the virtual environment with the Python in .python-version. Usage: python3 locks/create_venv.py FOLDER.
 
-This script may run on any Python 3. If that is unsupported, it looks for another on the PATH, and otherwise installs
-one from conda-forge into FOLDER-python.
+This script may run on any Python 3. If that is another version, it looks on the PATH, and otherwise installs Python
+from conda-forge into FOLDER-python.
 """
 
-import re
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
-DOWNLOADED_VERSION = "3.13"
+VERSION = (ROOT / ".python-version").read_text("utf-8").strip()
 # Runs in a temporary environment that contains only py-rattler. Its threads can crash Python during a normal exit.
 DOWNLOAD = """
 import asyncio, os, sys, rattler
@@ -30,51 +29,43 @@ os._exit(0)
 """
 
 
-def read_supported_versions():
-    """Return the versions that pyproject.toml allows, oldest first, such as ["3.11", "3.12"]."""
-    project = (ROOT / "pyproject.toml").read_text("utf-8")
-    first, end = re.search(r'requires-python = ">=3\.(\d+),<3\.(\d+)"', project).groups()
-    return [f"3.{minor}" for minor in range(int(first), int(end))]
-
-
 def read_version(python):
-    """Return an interpreter's version, such as "3.11", or "" if it does not run."""
+    """Return an interpreter's version, such as "3.14", or "" if it does not run."""
     program = "import sys; print(*sys.version_info[:2], sep='.')"
     try:
         return subprocess.check_output([str(python), "-c", program], stderr=subprocess.DEVNULL).decode().strip()
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return ""
 
 
 def download_python(prefix):
     """Install Python from conda-forge and return its path. Raises CalledProcessError."""
-    print(f"Python {read_version(sys.executable)} is not supported, so installing {DOWNLOADED_VERSION} into {prefix}.")
+    print(f"Python {read_version(sys.executable)} is not supported, so installing {VERSION} into {prefix}.")
     with tempfile.TemporaryDirectory() as scratch:
         python = f"{scratch}/bin/python"
         for command in (
             [sys.executable, "-m", "venv", scratch],
             [python, "-m", "pip", "install", "--require-hashes", "-r", str(ROOT / "locks/conda.lock")],
-            [python, "-c", DOWNLOAD, DOWNLOADED_VERSION, str(prefix), f"{scratch}/cache"],
+            [python, "-c", DOWNLOAD, VERSION, str(prefix), f"{scratch}/cache"],
         ):
             subprocess.check_output(command, stderr=subprocess.STDOUT)
     return prefix / "bin/python"
 
 
 def main(folder):
-    """Create the environment in ``folder``, unless it already has a supported Python."""
-    supported = read_supported_versions()
-    if read_version(folder / "bin/python") in supported and (folder / "bin/pip").exists():
+    """Create the environment in ``folder``, unless it already has the right Python."""
+    if read_version(folder / "bin/python") == VERSION and (folder / "bin/pip").exists():
         return
 
-    candidates = [sys.executable, *(f"python{version}" for version in reversed(supported))]
-    python = next((candidate for candidate in candidates if read_version(candidate) in supported), None)
+    candidates = [sys.executable, f"python{VERSION}"]
+    python = next((candidate for candidate in candidates if read_version(candidate) == VERSION), None)
     try:
         python = python or download_python(folder.with_name(f"{folder.name}-python"))
     except subprocess.CalledProcessError as error:
         cause = error.output.decode().strip().rpartition("\n")[2]
         sys.exit(
             f"Python could not be installed from conda-forge: {cause}\n"
-            f"Install Python {supported[0]} to {supported[-1]}, then run: make PYTHON=/path/to/python"
+            f"Install Python {VERSION}, then run: make PYTHON=/path/to/python"
         )
 
     replace = ["--clear"] if (folder / "pyvenv.cfg").exists() else []  # never empty any other folder

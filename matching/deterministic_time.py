@@ -8,8 +8,6 @@ time, and scales back each stage on a slow machine so that the later stages stil
 case, the result does depend on the machine.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from math import inf
 from time import perf_counter

@@ -1,7 +1,5 @@
 """Capacity dimensions. A job's load and a vehicle's capacity are both vectors with one amount per dimension."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

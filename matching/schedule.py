@@ -1,7 +1,5 @@
 """Route scheduling: gather the points to visit, enumerate stop sequences (``orders``) and compute stop times."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import lru_cache

@@ -3,8 +3,6 @@
 ``matching.edges.costs`` computes them.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Connect each of the office's RPCs to its feature's handler, for every market in a worker process."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """The office's entry point. Each part is imported on first use, so that a process loads only what it serves."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -13,8 +13,6 @@ shrunk towards 0 and capped. Changes in b are not applied retroactively. Because
 a five-star rating never lowers a score.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Exclude ratings that reflect circumstances outside the rated person's control."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 

@@ -1,7 +1,5 @@
 """Evaluate account standing rules, which can only put an account on watch or refer it for human review."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 from dataclasses import dataclass

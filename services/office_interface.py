@@ -4,8 +4,6 @@ The backend never imports the office. It finds it through an entry point, as it 
 the edge, the worker and the road builder. This is an internal boundary, not a plugin API.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The size, order and time limits of the tests. ``tests/servers.py`` has the servers that they share."""
 
-from __future__ import annotations
-
 import gc
 import os
 from pathlib import Path

@@ -4,8 +4,6 @@ A unit is a module, so that what its tests share is set up once. The table names
 that share a fixture, single tests of a long module) and the units that take long.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from xdist.scheduler import LoadScopeScheduling

@@ -3,8 +3,6 @@
 Unlike a time, the count does not depend on the machine or its load. CONTRIBUTING.md says when to change it.
 """
 
-from __future__ import annotations
-
 from cProfile import Profile
 
 from dispatcher import policy
@@ -13,8 +11,8 @@ from load_tests.simulation.replay.scenario import prepare_scenario
 from load_tests.simulation.replay.trace_replay import replay_day
 from load_tests.traces.generated import generate_day
 
-# With Python 3.11 and the locked libraries.
-RECORDED_CALLS = 904_525
+# With Python 3.14 and the locked libraries.
+RECORDED_CALLS = 888_198
 ALLOWED_GROWTH = 0.05
 
 

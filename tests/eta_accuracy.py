@@ -3,8 +3,6 @@
 python -m tests.eta_accuracy train.csv
 """
 
-from __future__ import annotations
-
 import csv
 import json
 from collections.abc import Iterator

@@ -6,16 +6,12 @@ out tests and cases with the mark ``full``. The mark ``sampled`` gives that mark
 examples and longer soaks. CI runs the full size only of the tests in ``CRITICAL``.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import groupby
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 from hypothesis import is_hypothesis_test, settings
-
-T = TypeVar("T")
 
 # The privacy, collusion, erasure and snapshot tests: modules and folders.
 CRITICAL = (
@@ -46,7 +42,7 @@ class Size:
     is_full: bool
     is_slow: bool = False
 
-    def __call__(self, small: T, full: T, *, slow: T | None = None) -> T:
+    def __call__[T](self, small: T, full: T, *, slow: T | None = None) -> T:
         if self.is_slow and slow is not None:
             return slow
         return full if self.is_full else small

@@ -3,8 +3,6 @@
 Usage: python -m tests.soak [SECONDS [FIRST_SEED]]. To reproduce a failure, pass 0 seconds and its seed.
 """
 
-from __future__ import annotations
-
 import random
 import sys
 import time

@@ -1,7 +1,5 @@
 """The ETA benchmark reads the Porto format and agrees with a hand calculation."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

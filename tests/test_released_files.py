@@ -1,7 +1,5 @@
 """Traces, policy files and prepared maps that version 0.7.0 wrote still open."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

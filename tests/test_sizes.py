@@ -1,7 +1,5 @@
 """CI runs the critical tests at full size."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.sizes import CRITICAL

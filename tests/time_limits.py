@@ -5,8 +5,6 @@ That is not enough: an event loop may swallow the signal's exception, and the ti
 the teardown. So the coroutine of a test or fixture is cancelled earlier, and a process that still hangs ends later.
 """
 
-from __future__ import annotations
-
 import asyncio
 import faulthandler
 import math
@@ -72,7 +70,7 @@ class Watchdog:
         self._started_s = -math.inf  # pytest stops the timer after a failure
 
     @pytest.hookimpl(wrapper=True)
-    def pytest_sessionfinish(self, session: pytest.Session) -> Generator[None, None, None]:
+    def pytest_sessionfinish(self, session: pytest.Session) -> Generator[None]:
         self._start()
         yield
         if hasattr(session.config, "workerinput"):  # a worker waits for the others, and is then ended by xdist

@@ -31,7 +31,7 @@ jobs:
         stage: [fast, system, browser]
     # Debian as root, because .ci/run installs its tools only as root, and Ubuntu's chromium package is a snap stub.
     container: &debian
-      image: python:3.11-bookworm
+      image: python:3.14-trixie
       # --privileged: fault tests mount a small volume and create network namespaces.
       # --init: reap the orphans of killed servers, which would otherwise appear to be running.
       # --shm-size: PostgreSQL and Ray use shared memory, and the default is 64 MB.
@@ -40,6 +40,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - run: .ci/run ${{ matrix.stage }}
 
   platforms:
@@ -47,10 +50,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - { os: ubuntu-24.04, python: "3.13" } # the container image's Python
-          - { os: ubuntu-24.04-arm, python: "3.11" }
-          - { os: macos-15, python: "3.11" }
+        os: [ubuntu-24.04-arm, macos-15]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 45
     steps:
@@ -59,7 +59,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: ${{ matrix.python }}
+          python-version-file: .python-version
       - run: make test
 
   slow:
@@ -71,6 +71,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - name: Install the tools that the tests need
         run: |
           apt-get update -qq

@@ -1,18 +1,17 @@
 """Apply an edit to a record that may have changed since its author loaded it."""
 
-from __future__ import annotations
-
 from typing import Any
 
+from google.protobuf.message import Message
+
 from dispatcher.core.errors import WrongState
-from dispatcher.core.messages import Record
 from gig.v1 import pb
 
 # These are merged field by field. Any other value, such as a place, a time or a list, only makes sense as a whole.
 _MERGED_BY_FIELD = (pb.JobSpec, pb.JobContent, pb.StopDetails, pb.Load, pb.Recurrence)
 
 
-def merge_edit(base: Record, edited: Record, current: Record) -> Record:
+def merge_edit[Record: Message](base: Record, edited: Record, current: Record) -> Record:
     """Return ``current`` with the changes from ``base`` to ``edited``.
 
     Raises:

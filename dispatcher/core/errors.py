@@ -1,7 +1,5 @@
 """The dispatcher's exceptions, one class per condition. services/calls/errors.py maps them to gRPC status codes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Self
 

@@ -3,8 +3,6 @@
 Start here when adding an event. An unregistered type or a missing handler raises an error at import time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import KW_ONLY, dataclass
 from enum import Flag, StrEnum

@@ -4,16 +4,11 @@ If you add an event, command or eligibility filter and forget to update a table,
 than on the first request that needs the entry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from enum import Enum, IntEnum
-from typing import Any, TypeVar
+from typing import Any
 
 from dispatcher.core.messages import value_names
-
-Keyed = TypeVar("Keyed", bound=Collection[Any])
-Base = TypeVar("Base")
 
 
 class Numbers(dict[int, str]):
@@ -24,7 +19,9 @@ class IncompleteTable(LookupError):
     """A lookup table has missing or unexpected keys, which the message lists."""
 
 
-def require_exhaustive(table: Keyed, needed: Iterable[Any], what: str, without: Collection[Any] = ()) -> Keyed:
+def require_exhaustive[Keyed: Collection[Any]](
+    table: Keyed, needed: Iterable[Any], what: str, without: Collection[Any] = ()
+) -> Keyed:
     """Check that ``table`` has exactly the required keys, and return it.
 
     Args:
@@ -57,7 +54,7 @@ def require_exhaustive(table: Keyed, needed: Iterable[Any], what: str, without: 
     return table
 
 
-def require_known_keys(table: Keyed, existing: Collection[Any], what: str) -> Keyed:
+def require_known_keys[Keyed: Collection[Any]](table: Keyed, existing: Collection[Any], what: str) -> Keyed:
     """Return ``table``, or raise IncompleteTable if it has a key that is not in ``existing``.
 
     Use this for tables that do not need an entry for every key.
@@ -91,7 +88,7 @@ def get_enum_numbers(enum: Any) -> Numbers:
     return Numbers((number, name) for name, number in enum.items() if number)
 
 
-def find_subclasses(namespace: Mapping[str, Any], base: type[Base]) -> tuple[type[Base], ...]:
+def find_subclasses[Base](namespace: Mapping[str, Any], base: type[Base]) -> tuple[type[Base], ...]:
     """Return a module's subclasses of ``base`` in definition order. ``namespace`` is the module's ``vars()``."""
     classes = [value for value in namespace.values() if isinstance(value, type)]
     return tuple(cls for cls in classes if issubclass(cls, base) and cls is not base)

@@ -1,7 +1,5 @@
 """Format times, durations, percentages and lists of options for human-readable messages."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import datetime, tzinfo
 from functools import lru_cache
@@ -60,7 +58,7 @@ def format_moment(time_us: int, zone: tzinfo, form: Callable[[datetime], str] = 
     """
     try:
         local_time = datetime.fromtimestamp(time_us // SECOND, zone)
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         return "a time beyond the calendar"
 
     zone_name = f"{local_time:%Z}"

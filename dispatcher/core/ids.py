@@ -4,8 +4,6 @@ An ID has the form ``<market>-<token>``, where the token is either random or a h
 therefore identifies its market without leaking other IDs, timestamps or sequence numbers.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Iterable

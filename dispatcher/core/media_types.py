@@ -1,7 +1,5 @@
 """Detect the format of an uploaded proof-of-delivery image from its magic bytes."""
 
-from __future__ import annotations
-
 import re
 
 # SVG is excluded because it can contain scripts. HEIC is excluded because most browsers cannot show it.

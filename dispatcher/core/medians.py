@@ -4,8 +4,6 @@ When a group has few observations, its estimate stays close to that of its paren
 robust to outliers. Memory use is bounded, and the results are deterministic for a given sequence of observations.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,19 +1,15 @@
 """Protobuf helpers for traversing and copying messages, naming enum values and reading schema comments."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
 from importlib import resources
-from typing import Any, Protocol, TypeVar, cast
+from typing import Any, Protocol, cast
 
 from google.protobuf.descriptor import Descriptor, EnumDescriptor, FieldDescriptor
 from google.protobuf.message import Message
 
 # --- Messages
-
-Record = TypeVar("Record", bound=Message)
 
 
 def iter_submessages(record: Message) -> Iterator[Message]:
@@ -33,12 +29,14 @@ def clear_fields(record: Message, names: Iterable[str]) -> None:
         record.ClearField(name)
 
 
-def find_messages(record: Any, kind: type[Record]) -> list[Record]:
+def find_messages[Record: Message](record: Any, kind: type[Record]) -> list[Record]:
     """Return all messages of the given type at any depth in ``record``, including ``record`` itself."""
     return [message for _path, message in find_messages_with_paths(record, kind)]
 
 
-def find_messages_with_paths(record: Any, kind: type[Record], path: str = "") -> list[tuple[str, Record]]:
+def find_messages_with_paths[Record: Message](
+    record: Any, kind: type[Record], path: str = ""
+) -> list[tuple[str, Record]]:
     """Return (path, message) for each nested message of the given type. Paths look like ``spec.stops[0].place``."""
     matches = [(path[1:], record)] if record.DESCRIPTOR is kind.DESCRIPTOR else []
     for name, is_repeated in find_fields_towards(record.DESCRIPTOR, kind.DESCRIPTOR.full_name):
@@ -64,14 +62,14 @@ def _leads_to(field: FieldDescriptor, kind: str) -> bool:
     return any(other.message_type is not None and other.message_type.full_name == kind for other in fields)
 
 
-def copy_message(record: Record) -> Record:
+def copy_message[Record: Message](record: Record) -> Record:
     """Return a copy of a message."""
     copy: Record = type(record)()
     copy.CopyFrom(record)
     return copy
 
 
-def copy_messages(records: Iterable[Record]) -> list[Record]:
+def copy_messages[Record: Message](records: Iterable[Record]) -> list[Record]:
     """Return a copy of each message."""
     return [copy_message(record) for record in records]
 
@@ -101,15 +99,13 @@ def walk_fields(*messages: Descriptor) -> Iterator[FieldDescriptor]:
 
 # --- Short names of enum values
 
-Value_co = TypeVar("Value_co", bound=int, covariant=True)
 
-
-class ContractEnum(Protocol[Value_co]):
+class ContractEnum[Value: int](Protocol):
     """A protobuf enum, such as JobState."""
 
     DESCRIPTOR: EnumDescriptor
 
-    def Value(self, name: str) -> Value_co: ...
+    def Value(self, name: str) -> Value: ...
 
 
 def value_name(enum: Any, value: int) -> str:
@@ -122,7 +118,7 @@ def name_or_number(enum: Any, value: int) -> str:
     return value_names(enum).get(value, str(value))
 
 
-def parse_enum_value(enum: ContractEnum[Value_co], name: str) -> Value_co:
+def parse_enum_value[Value: int](enum: ContractEnum[Value], name: str) -> Value:
     """Look up an enum value by its short name, ignoring case. Raise ValueError if there is no such value."""
     return enum.Value(get_enum_prefix(enum.DESCRIPTOR) + name.upper())
 

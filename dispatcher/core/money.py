@@ -1,7 +1,5 @@
 """ISO 4217 currencies, and parsing and formatting money. Amounts are integers in minor units, such as cents."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Plugins: user-supplied functions that replace the built-in matching, pricing, advice or simulated behaviour."""
 
-from __future__ import annotations
-
 import os
 import sys
 import traceback
@@ -10,9 +8,7 @@ from dataclasses import dataclass, fields
 from functools import partial, reduce
 from importlib import import_module
 from pathlib import Path
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 # A function, or its import path as "module:function".
 Reference = Callable[[Any], Any] | str
@@ -52,7 +48,7 @@ class Plugin:
         name = reference if isinstance(reference, str) else _get_function_name(function)
         return cls(kind, name, function)
 
-    def call(self, argument: object, check: Callable[[Any], T], where: str) -> T:
+    def call[T](self, argument: object, check: Callable[[Any], T], where: str) -> T:
         """Call the function and pass its result through ``check``, first collecting any iterator into a list.
 
         Args:

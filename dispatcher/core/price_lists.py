@@ -1,10 +1,7 @@
 """Read a policy's price list: the conditions of tariffs and extras, the tax rate, and stored tariffs' surcharges."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from datetime import datetime
-from typing import TypeVar
 
 from google.protobuf.message import Message
 
@@ -87,7 +84,6 @@ SURCHARGE_FIELDS = (
     "urgent",
     "urgent_within",
 )
-PriceList = TypeVar("PriceList", pb.Policy, pb.ClientTariff)
 
 
 def convert_tariffs(tariffs: Iterable[pb.Tariff]) -> None:
@@ -125,7 +121,7 @@ def convert_policy(policy: pb.Policy) -> None:
         matching.ClearField("plan_open_windows")
 
 
-def read_prices(stored: PriceList) -> PriceList:
+def read_prices[PriceList: (pb.Policy, pb.ClientTariff)](stored: PriceList) -> PriceList:
     """Return a copy of a stored policy or client tariff, converted to its current form."""
     converted = copy_message(stored)
     if isinstance(converted, pb.Policy):

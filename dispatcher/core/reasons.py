@@ -5,18 +5,18 @@ event log, the accompanying text field is used only for user-written text, plugi
 0.3.0.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
-from typing import Any, TypeAlias
+from typing import Any
+
+from google.protobuf.message import Message
 
 from dispatcher.core.exhaustive import require_exhaustive
-from dispatcher.core.messages import Record, get_descriptor, walk_fields
+from dispatcher.core.messages import get_descriptor, walk_fields
 from gig.v1 import pb
 
-Value: TypeAlias = pb.ReasonValue
+Value = pb.ReasonValue
 # A structured reason, or a string to show verbatim.
-Why: TypeAlias = pb.Reason | str
+type Why = pb.Reason | str
 
 # The text field that accompanies ``why``, keyed by message name.
 TEXT_FIELDS = require_exhaustive(
@@ -67,7 +67,7 @@ def get_why(record: Any) -> Why:
     return why
 
 
-def set_why(record: Record, why: Why) -> Record:
+def set_why[Record: Message](record: Record, why: Why) -> Record:
     """Set the structured reason or the text field on a record that has neither, and return the record."""
     holder: Any = record
     if isinstance(why, pb.Reason):

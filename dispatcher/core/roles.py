@@ -1,7 +1,5 @@
 """The roles that a person can have in a market."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

@@ -1,7 +1,5 @@
 """Read the stops that determine a job's price. The market's other helpers are in ``market.job_model.stops``."""
 
-from __future__ import annotations
-
 from dispatcher.core.times import timestamp_us
 from gig.v1 import pb
 

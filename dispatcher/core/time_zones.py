@@ -1,7 +1,5 @@
 """Look up IANA time zones, serialise their rules for the event log, and calculate local days and hours."""
 
-from __future__ import annotations
-
 import zlib
 import zoneinfo
 from datetime import date, datetime, time, timedelta, tzinfo

@@ -5,8 +5,6 @@ that of google.protobuf.Duration (10,000 years in either direction). This guaran
 durations fits in an int64.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -15,7 +13,7 @@ from google.protobuf.message import Message
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.events import get_bodies_with
-from dispatcher.core.messages import Record, copy_message, iter_submessages
+from dispatcher.core.messages import copy_message, iter_submessages
 from gig.v1 import pb
 
 # --- Conversions
@@ -102,7 +100,7 @@ def to_unix_us(time: datetime) -> int:
     return (time - (EPOCH if time.tzinfo else _WALL_EPOCH)) // MICROSECOND
 
 
-def clamp_times(record: Record) -> Record:
+def clamp_times[Record: Message](record: Record) -> Record:
     """Return a copy of a message with every timestamp and duration clamped to the valid range."""
     copy = copy_message(record)
     _clamp(copy)

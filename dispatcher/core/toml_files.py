@@ -1,7 +1,5 @@
 """Read the TOML that users write, within limits."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Explain a logged decision: its inputs, the alternatives, the rule and policy version used, and a summary."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any
 

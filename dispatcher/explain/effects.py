@@ -1,7 +1,5 @@
 """Summarise the effects of a manual intervention for the operator."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 

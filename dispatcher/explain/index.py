@@ -1,7 +1,5 @@
 """Find the decisions recorded in an event and the people they affect."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Describe the constraint violations in a courier's itinerary."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from dispatcher.core.times import timestamp

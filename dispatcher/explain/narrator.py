@@ -1,7 +1,5 @@
 """Render messages in the operator's language, filling in people's names and job numbers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any
 

@@ -6,8 +6,6 @@ These functions expect a policy with its defaults filled in. Loaded policies and
 for an announced policy, call ``dispatcher.policy.defaults.fill_in`` first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from google.protobuf.duration_pb2 import Duration

@@ -1,7 +1,5 @@
 """Render a policy as Markdown, covering its main rules and each parameter's value, description and source."""
 
-from __future__ import annotations
-
 import re
 
 from dispatcher.core.messages import load_comments

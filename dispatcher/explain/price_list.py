@@ -1,7 +1,5 @@
 """Describe a policy's tariffs in sentences, for the couriers' notice and for operators."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import date
 

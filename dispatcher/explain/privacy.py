@@ -1,7 +1,5 @@
 """Redact decisions and records so that the viewer cannot identify other people from them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from google.protobuf.field_mask_pb2 import FieldMask

@@ -1,7 +1,5 @@
 """Describe a review's options to the reviewer, and its outcome to the person, by their effects."""
 
-from __future__ import annotations
-
 from dispatcher.explain.sentences import format_stars, join_sentences, quote
 from dispatcher.languages import ENGLISH, N_, Language
 from dispatcher.languages.quantities import format_amount

@@ -1,7 +1,5 @@
 """Translation catalogues (.po files), locale formats from the Unicode CLDR, and language negotiation."""
 
-from __future__ import annotations
-
 import datetime as dt
 import re
 from collections.abc import Callable

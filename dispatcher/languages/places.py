@@ -1,7 +1,5 @@
 """Format the approximate locations that couriers see in offers."""
 
-from __future__ import annotations
-
 from dispatcher.languages import ENGLISH, N_, Language
 from gig.v1 import pb
 

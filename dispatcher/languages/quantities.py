@@ -3,8 +3,6 @@
 A quantity is shown with exactly the same digits in every language.
 """
 
-from __future__ import annotations
-
 from decimal import Decimal
 from functools import lru_cache
 

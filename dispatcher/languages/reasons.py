@@ -1,14 +1,14 @@
 """Render the event log's reason codes as sentences, translated with ``dispatcher.explain.wording.CATALOGUE``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from string import Formatter
 from typing import Any
 
+from google.protobuf.message import Message
+
 from dispatcher.core.exhaustive import get_enum_numbers, require_exhaustive
 from dispatcher.core.formatting import format_duration, format_exact_duration
-from dispatcher.core.messages import Record, copy_message, find_fields_towards
+from dispatcher.core.messages import copy_message, find_fields_towards
 from dispatcher.core.reasons import TEXT_FIELDS, Value, Why, get_why
 from dispatcher.languages import quantities
 from dispatcher.languages.language import ENGLISH, N_, Language
@@ -244,7 +244,7 @@ def write_sentences(record: Any, language: Language = ENGLISH) -> None:
             write_sentences(getattr(record, name), language)
 
 
-def copy_with_sentences(record: Record) -> Record:
+def copy_with_sentences[Record: Message](record: Record) -> Record:
     """Return a copy of a message with its structured reasons rendered as English sentences."""
     copy = copy_message(record)
     write_sentences(copy)

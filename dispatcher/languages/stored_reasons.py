@@ -1,7 +1,5 @@
 """Translate the reasons that the market stores as English text instead of as a reason code."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from dispatcher.languages.language import N_, Language

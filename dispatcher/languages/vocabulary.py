@@ -1,7 +1,5 @@
 """A Babel extractor for translatable terms that come from enums and lookup tables."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from dispatcher.core.formatting import format_choice

@@ -4,8 +4,6 @@ Amounts are in minor units. A positive balance means that the platform owes the 
 the reverse.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 from google.protobuf.timestamp_pb2 import Timestamp

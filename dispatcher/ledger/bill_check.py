@@ -1,7 +1,5 @@
 """Recalculate the bill of each job that left its ordered route, and compare it with the logged prices and postings."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Reconcile each corrected job's postings with its record, independently of the code that makes corrections."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ A leg is a posting to a single account, and the legs of a transaction sum to zer
 holder ID.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 

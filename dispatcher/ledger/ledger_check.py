@@ -1,7 +1,5 @@
 """Verify from the event log alone that all postings balance and everyone is paid what they were promised."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Amounts are in minor units and follow the sign convention of gig.v1.MonthAmounts.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo

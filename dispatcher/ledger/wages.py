@@ -1,7 +1,5 @@
 """Calculate hourly couriers' wages from their timesheets, and build the corresponding ledger postings."""
 
-from __future__ import annotations
-
 from dispatcher.core.reasons import Value, build_reason, to_money_value
 from dispatcher.ledger import journal
 from dispatcher.pricing.tariffs import div_round_half_up

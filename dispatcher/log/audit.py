@@ -1,7 +1,5 @@
 """The audit trail of operator and reviewer actions: changes, decisions and privileged data access."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any

@@ -4,8 +4,6 @@ For example, ``main-000000000001-000000050000.log.gz`` contains events 1 to 50,0
 that starts again at event 1 supersedes the earlier ones.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Connect to the current PostgreSQL primary in a multi-host URL, and detect poolers that do not preserve sessions."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import logging

@@ -1,7 +1,5 @@
 """Format events as one-line summaries or as JSON-serialisable data."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from google.protobuf import json_format
@@ -47,7 +45,7 @@ def body_to_dict(event: pb.Event) -> dict[str, Any]:
     body = copy_with_sentences(event_body(event))
     try:
         content = json_format.MessageToDict(body, preserving_proto_field_name=True)
-    except (ValueError, json_format.SerializeToJsonError):  # out-of-range times cannot be represented in JSON
+    except ValueError, json_format.SerializeToJsonError:  # out-of-range times cannot be represented in JSON
         content = json_format.MessageToDict(clamp_times(body), preserving_proto_field_name=True)
 
     return content | dict.fromkeys(SECRETS & content.keys(), REMOVED)

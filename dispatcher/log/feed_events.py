@@ -1,7 +1,5 @@
 """Prepare events for the change feed and webhooks by removing names, free text and exact positions."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -4,8 +4,6 @@ A file is a sequence of gig.v1.Event messages, each prefixed with its length as 
 compressed.
 """
 
-from __future__ import annotations
-
 import gzip
 import os
 import traceback

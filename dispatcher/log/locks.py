@@ -1,7 +1,5 @@
 """Manage the PostgreSQL advisory locks for all of a process's markets over a single database session."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

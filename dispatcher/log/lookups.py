@@ -1,7 +1,5 @@
 """Query the SQL projections, which are read models built from the event log."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -4,8 +4,6 @@ The regular projection code writes the expected rows to temporary tables, which 
 connection. The comparison then runs inside PostgreSQL, so the tables do not have to fit in memory.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 

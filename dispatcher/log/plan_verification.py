@@ -3,8 +3,6 @@
 Like the other log checks, these are independent of the market's own code.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 

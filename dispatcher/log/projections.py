@@ -1,7 +1,5 @@
 """Build the SQL read models for jobs, pay, time, ratings, decisions and reviews, applying each event exactly once."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -188,7 +186,7 @@ class Projections:
 
         Also delete any later rows for people who are being erased. Those rows are rebuilt from the log.
         """
-        self.sequence = await self._pool.fetchval(query("projected"), self._market_id)
+        self.sequence = int(await self._pool.fetchval(query("projected"), self._market_id))
         await self._pool.execute(query("drop_rows_to_rename"), self._market_id, self.sequence)
         return self.sequence
 

@@ -4,8 +4,6 @@ The files are kept in PostgreSQL so that every process in a cluster can read the
 replace these functions.
 """
 
-from __future__ import annotations
-
 import asyncpg
 
 from dispatcher.core.media_types import detect_media_type

@@ -6,8 +6,6 @@ Each market has two files in the ``revocations`` folder. Neither names anybody::
     MARKET.erasures     a person's keyed hash for each erasure, sorted so that nothing links it to a pseudonym
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 from collections import Counter

@@ -1,19 +1,17 @@
 """SQL helpers for loading query and migration files, running transactions and rewriting stored records in place."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager, suppress
 from functools import cache
 from importlib import resources
-from typing import Any, TypeAlias
+from typing import Any
 
 import asyncpg
 from google.protobuf.message import Message
 
 # A standalone or pooled connection.
-Connection: TypeAlias = asyncpg.Connection | asyncpg.pool.PoolConnectionProxy
-Database: TypeAlias = Connection | asyncpg.Pool
+type Connection = asyncpg.Connection | asyncpg.pool.PoolConnectionProxy
+type Database = Connection | asyncpg.Pool
 
 # Errors raised when the database is unreachable or rejects a statement. asyncpg raises InternalClientError if a
 # connection breaks in the middle of a response.

@@ -1,7 +1,5 @@
 """Query hourly couriers' timesheets, returning the latest version of each shift."""
 
-from __future__ import annotations
-
 import asyncpg
 
 from dispatcher.core.events import event_body, get_event_shift

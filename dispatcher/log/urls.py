@@ -1,7 +1,5 @@
 """Translate the options of a libpq URL for asyncpg, which would send those that it does not know to the server."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 from urllib.parse import unquote
 

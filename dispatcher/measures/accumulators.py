@@ -15,21 +15,18 @@ the event has been applied to the shared records, but before a job that has just
 accumulator that stores person IDs must implement ``rename(person_id, pseudonym)`` to support erasure.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from math import frexp, ldexp
-from typing import Any, Protocol, TypeVar, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 
 import numpy as np
 
 # --- Accumulators
 
 Handler = Callable[..., None]
-AnyHandler = TypeVar("AnyHandler", bound=Handler)
 
 # All accumulators, keyed by the name used in snapshots.
 ACCUMULATORS: dict[str, type[Any]] = {}
@@ -39,7 +36,7 @@ _KINDS: dict[Handler, tuple[str, ...]] = {}
 STATE_HANDLERS: set[Handler] = set()
 
 
-def on(*kinds: str, keeps_state: bool = False) -> Callable[[AnyHandler], AnyHandler]:
+def on[AnyHandler: Handler](*kinds: str, keeps_state: bool = False) -> Callable[[AnyHandler], AnyHandler]:
     """Mark an accumulator method as the handler for events of these kinds within the measurement window.
 
     With ``keeps_state``, the method also receives events that don't count towards the window, up to the window's end.

@@ -1,7 +1,5 @@
 """Compute a courier's personal measures and the market-wide values that are public."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from dispatcher.measures.accumulators import MIN_GROUP

@@ -17,8 +17,6 @@
 Declarations can go in any module under dispatcher/measures/catalogue. Add the slug to ORDER in registry.py.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field

@@ -3,14 +3,12 @@
 Each event is applied to the shared records first, and then to each measure's accumulator.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable
 from dataclasses import fields, is_dataclass
 from functools import cache
 from types import MethodType
-from typing import Any, TypeVar, get_args, get_type_hints
+from typing import Any, get_args, get_type_hints
 
 from pydantic import BaseModel, ConfigDict, create_model
 
@@ -27,8 +25,6 @@ from gig.v1 import pb
 VERSION = 8
 # The log can contain NaN and infinite values.
 CONFIG = ConfigDict(ser_json_inf_nan="constants")
-
-Accumulator = TypeVar("Accumulator")
 
 
 # --- Snapshots
@@ -93,7 +89,7 @@ class Measures:
             for kind, method in iter_handlers(accumulator):
                 self._handlers.setdefault(kind, []).append(MethodType(method, state))
 
-    def __getitem__(self, accumulator: type[Accumulator]) -> Accumulator:
+    def __getitem__[Accumulator](self, accumulator: type[Accumulator]) -> Accumulator:
         state: Accumulator = self._accumulators[accumulator]
         return state
 
@@ -205,5 +201,5 @@ class Measures:
         """Restore a compressed snapshot, or return None if it is missing, corrupt or incompatible."""
         try:
             return cls.from_json(zlib.decompress(packed or b"").decode())
-        except (zlib.error, ValueError):
+        except zlib.error, ValueError:
             return None

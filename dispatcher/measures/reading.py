@@ -1,21 +1,18 @@
 """A point-in-time view of a market's measures, with statistics on couriers active in the last five weeks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 import numpy as np
 
 from dispatcher.core.times import HOUR_US
 from dispatcher.measures.accumulators import MIN_GROUP
-from dispatcher.measures.measures import Accumulator, Measures
+from dispatcher.measures.measures import Measures
 from dispatcher.measures.records.couriers import NO_WORK, WAITING, CourierRecord, TimeSpent, Totals
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.window import Window
 from geo.units import Bools, Floats
 
-Value = TypeVar("Value")
 Column = Callable[[CourierRecord, Records], float]
 _COLUMNS: list[Column] = []
 
@@ -157,11 +154,11 @@ class Reading:
         self.population = Population(self.records, slices)
         self.statistics: dict[Callable[[Population], Any], Any] = {}
 
-    def __getitem__(self, accumulator: type[Accumulator]) -> Accumulator:
+    def __getitem__[Accumulator](self, accumulator: type[Accumulator]) -> Accumulator:
         return self.measures[accumulator]
 
 
-def population_statistic(compute: Callable[[Population], Value]) -> Callable[[Reading], Value]:
+def population_statistic[Value](compute: Callable[[Population], Value]) -> Callable[[Reading], Value]:
     """Decorate a population statistic so that it is computed lazily, once per reading.
 
     The decorated function takes a Reading instead of a Population, and returns the cached result.

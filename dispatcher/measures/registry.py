@@ -1,7 +1,5 @@
 """Discover the measures and metrics declared under dispatcher/measures/catalogue."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from pkgutil import walk_packages
 

@@ -1,7 +1,5 @@
 """Serialise measure values for JSON output, and render the measure catalogue as Markdown."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime, tzinfo
 from textwrap import fill

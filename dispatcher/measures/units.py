@@ -1,7 +1,5 @@
 """Units, labels and display formatting for measure values."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from decimal import Decimal
 from enum import StrEnum

@@ -1,11 +1,8 @@
 """Default values for optional policy parameters."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import tzinfo
 from math import ceil
-from typing import TypeVar
 from zoneinfo import ZoneInfo
 
 from google.protobuf.message import Message
@@ -38,10 +35,10 @@ def time_zone_after(event: pb.Event, before: tzinfo) -> tzinfo:
 
 # --- Vehicles
 
-Row = TypeVar("Row", pb.VehicleCapacity, pb.VehicleCost, pb.VehicleSpeed)
 
-
-def by_vehicle(rows: Iterable[Row]) -> dict[pb.VehicleType.ValueType, Row]:
+def by_vehicle[Row: (pb.VehicleCapacity, pb.VehicleCost, pb.VehicleSpeed)](
+    rows: Iterable[Row],
+) -> dict[pb.VehicleType.ValueType, Row]:
     """Index a policy table's rows by vehicle type. Cargo bikes fall back to the bicycle row."""
     rows_by_type = {row.vehicle_type: row for row in rows}
     if pb.VEHICLE_TYPE_BICYCLE in rows_by_type:

@@ -1,7 +1,5 @@
 """List a policy's parameters with their values and descriptions, and diff two policies."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

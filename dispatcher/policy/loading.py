@@ -1,7 +1,5 @@
 """Load and validate policies from built-in presets and TOML files."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Collection, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Apply a policy file's overrides to the policy it inherits from, by merging, replacing or removing parameters."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

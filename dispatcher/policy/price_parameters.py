@@ -1,7 +1,5 @@
 """Separate the policy parameters that only affect money from those that would change the work itself."""
 
-from __future__ import annotations
-
 import re
 
 from dispatcher.core.errors import PolicyError

@@ -1,7 +1,5 @@
 """Minimum pay laws and their rates by date and location, loaded from ``statutes.toml``."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Sequence
 from dataclasses import dataclass

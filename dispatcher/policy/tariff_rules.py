@@ -1,7 +1,5 @@
 """Check that a list of tariffs gives every job exactly one price."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from datetime import date

@@ -1,7 +1,5 @@
 """Choose the travel model that a policy file inherits when it extends a preset."""
 
-from __future__ import annotations
-
 from dispatcher.policy.overrides import Tables, apply_overrides
 
 # The circuity for a file that lists its own speeds.

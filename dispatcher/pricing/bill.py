@@ -4,8 +4,6 @@ The result does not depend on the clock, on live positions or on an earlier bill
 route costs what was agreed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import pairwise
 from typing import NamedTuple

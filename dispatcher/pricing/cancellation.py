@@ -1,7 +1,5 @@
 """Determine who is at fault for a cancellation, and look up the fee and compensation in the policy."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 

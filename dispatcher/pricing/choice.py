@@ -1,7 +1,5 @@
 """Choose a job's tariffs by what it needs and when, and find the tariffs that it has recorded."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, tzinfo
 from itertools import accumulate

@@ -1,7 +1,5 @@
 """The pricing plugin interface. A plugin is a function that takes a trip and returns its fare and courier pay."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import datetime
 from numbers import Integral

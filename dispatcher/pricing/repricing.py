@@ -3,8 +3,6 @@
 Both the policy preview and the measure of a price change use ``reprice_job``, so they cannot disagree.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import tzinfo
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Find the extras that apply to a job, and build their price lines."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Sequence
 from datetime import datetime, tzinfo
 from math import inf

@@ -1,7 +1,5 @@
 """Terms derived from several policy parameters, shared by the market logic and the notice that describes it."""
 
-from __future__ import annotations
-
 from dataclasses import fields
 
 from dispatcher.core.messages import copy_message

@@ -1,7 +1,5 @@
 """Collect the pages, generate the reference, build the site and check its links. Exits with code 1 on failure."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Generate the command-line reference from each command's help text."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Generate an API reference page for each `.proto` file from its comments and validation rules."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from importlib import import_module

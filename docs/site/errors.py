@@ -3,8 +3,6 @@
 Reasons and status codes come from the source code, and their explanations from errors.toml.
 """
 
-from __future__ import annotations
-
 import ast
 import importlib
 import inspect
@@ -32,7 +30,7 @@ EXPLANATIONS = Path(__file__).with_suffix(".toml")
 SERVER_PACKAGES = ("dispatcher", "office", "services")
 
 # The classes and functions that create an error, and its status code. None: their ``code`` argument.
-_STATUSES = {
+_STATUSES: dict[Any, str | None] = {
     **{error_class: code.name for error_class, code in _CODES.items()},
     errors.DispatchError: "INTERNAL",
     check_at_most: "INVALID_ARGUMENT",
@@ -117,7 +115,7 @@ def _scan_call(module: str, definition: Any, call: ast.Call) -> Iterator[tuple[s
         return  # a factory passes on its parameter, and its callers are scanned instead
 
     if isinstance(reason, ast.Constant):
-        names = [reason.value]
+        names = [str(reason.value)]
     elif isinstance(reason, ast.Name) and expression.isupper():
         names = [getattr(importlib.import_module(module), expression)]
     elif expression in COMPUTED:

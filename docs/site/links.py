@@ -1,7 +1,5 @@
 """Check the built site for broken links and references to missing source files."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from functools import cache

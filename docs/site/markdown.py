@@ -1,7 +1,5 @@
 """Helpers for formatting Markdown tables."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """Generate the server settings reference."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from annotated_types import Ge, Gt, Le

@@ -1,7 +1,5 @@
 """Generate the reference for the analytics tables from their column definitions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from docs.site.markdown import escape_cell, format_table

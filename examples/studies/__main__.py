@@ -1,7 +1,5 @@
 """Run a study, print its summary tables, and save the results (NAME.csv) and figure (NAME.svg)."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from pathlib import Path

@@ -3,8 +3,6 @@
 Run it with ``python -m examples.studies.audit --out DIRECTORY``.
 """
 
-from __future__ import annotations
-
 import argparse
 import math
 import random

@@ -1,7 +1,5 @@
 """Does a fare rise still raise hourly earnings once couriers can enter the market?"""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """How do pay floors based on engaged time or online time affect how long couriers wait?"""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -3,8 +3,6 @@
 Run it with ``python -m examples.studies.realism dfmonth.csv analyze_me.csv --out DIRECTORY``.
 """
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Build tables and figures from study results. Rows have seed, setting and case columns, plus one per result."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Who benefits from surge pricing when couriers are scarce, and when they are plentiful?"""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Who is harmed by a minimum rating when some clients are biased against a group of couriers?"""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Can higher demand lead to fewer completed rides when each request goes to the nearest idle courier?"""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from examples.studies.manhattan import replay_evening

@@ -1,7 +1,5 @@
 """Track which zone each courier is in, and work out how early a person could have reached a place."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cache

@@ -1,7 +1,5 @@
 """Fit hourly speeds to completed trips, and evaluate the accuracy of travel-time models."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
 

@@ -1,7 +1,5 @@
 """Read zone files, check their size and characters, and report all violations in a single error."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Parse features from a GeoJSON FeatureCollection, Feature or bare geometry (RFC 7946)."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ changes the area by less than MAX_CHANGE. Larger changes mean that the polygon i
 outer ring is nested inside another.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain

@@ -3,8 +3,6 @@
 All synchronous clients in a process share one event loop, which runs in a background thread.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import threading
@@ -14,7 +12,7 @@ from datetime import timedelta
 from functools import cache, partial, wraps
 from pathlib import Path
 from types import TracebackType
-from typing import Concatenate, Generic, ParamSpec, Self, TypeVar
+from typing import Concatenate, Self
 
 from gig.client.courier import AsyncCourierClient
 from gig.client.courier_session import DEFAULT_BATCHING, Batching
@@ -24,11 +22,6 @@ from gig.client.rider import AsyncRiderClient
 from gig.client.server import Server, Token
 
 # --- Blocking wrappers
-
-P = ParamSpec("P")
-T = TypeVar("T")
-C = TypeVar("C", bound=AsyncClient)
-C_co = TypeVar("C_co", bound=AsyncClient, covariant=True)
 
 
 @cache
@@ -47,7 +40,7 @@ def _get_event_loop() -> asyncio.AbstractEventLoop:
     return loop
 
 
-def wait_for(work: Callable[[], Awaitable[T]]) -> T:
+def wait_for[T](work: Callable[[], Awaitable[T]]) -> T:
     """Run ``work`` on the shared event loop and return its result. Interrupts such as Ctrl-C cancel the work."""
 
     async def run() -> T:
@@ -61,15 +54,15 @@ def wait_for(work: Callable[[], Awaitable[T]]) -> T:
         future.cancel()
 
 
-class BlockingClient(Generic[C_co]):
+class BlockingClient[C: AsyncClient]:
     """Base class for synchronous clients.
 
     Args:
         make_client: A factory for the underlying asynchronous client. It is called in the event loop thread.
     """
 
-    def __init__(self, make_client: Callable[[], C_co]) -> None:
-        async def create() -> C_co:
+    def __init__(self, make_client: Callable[[], C]) -> None:
+        async def create() -> C:
             return make_client()
 
         self._client = wait_for(create)
@@ -87,7 +80,7 @@ class BlockingClient(Generic[C_co]):
         wait_for(lambda: self._client.__aexit__(kind, error, traceback))
 
 
-def blocking(
+def blocking[C: AsyncClient, **P, T](
     method: Callable[Concatenate[C, P], Awaitable[T]],
 ) -> Callable[Concatenate[BlockingClient[C], P], T]:
     """Wrap an asynchronous method as a blocking method."""
@@ -99,14 +92,14 @@ def blocking(
     return call
 
 
-def iterating(
-    method: Callable[Concatenate[C, P], AsyncGenerator[T, None]],
+def iterating[C: AsyncClient, **P, T](
+    method: Callable[Concatenate[C, P], AsyncGenerator[T]],
 ) -> Callable[Concatenate[BlockingClient[C], P], Iterator[T]]:
     """Wrap an asynchronous generator method as a blocking iterator."""
 
     @wraps(method)
     def iterate(self: BlockingClient[C], /, *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
-        async def begin() -> AsyncGenerator[T, None]:
+        async def begin() -> AsyncGenerator[T]:
             # Runs in the event loop thread, because a client's first request opens its connection there.
             return method(self._client, *args, **kwargs)
 
@@ -131,10 +124,8 @@ def iterating(
 
 # --- Clients
 
-P_co = TypeVar("P_co", bound=AsyncPerson, covariant=True)
 
-
-class _Client(BlockingClient[C_co]):
+class _Client[C: AsyncClient](BlockingClient[C]):
     call = blocking(AsyncClient.call)
     stream = iterating(AsyncClient.stream)
     policy = blocking(AsyncClient.policy)
@@ -145,7 +136,7 @@ class _Client(BlockingClient[C_co]):
     explain = blocking(AsyncClient.explain)
 
 
-class _Person(_Client[P_co]):
+class _Person[C: AsyncPerson](_Client[C]):
     rate = blocking(AsyncPerson.rate)
     score = blocking(AsyncPerson.score)
     ratings = iterating(AsyncPerson.ratings)

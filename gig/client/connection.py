@@ -1,11 +1,9 @@
 """Make authenticated RPCs, with automatic retries after transient failures."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
 from functools import cache, cached_property
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import grpc
 from google.protobuf import descriptor_pool
@@ -55,13 +53,6 @@ class Page(Protocol):
     """A paginated list response."""
 
     next_page_token: str
-
-
-Request = TypeVar("Request")
-Response = TypeVar("Response")
-ListRequest = TypeVar("ListRequest", bound=PageRequest)
-ListPage = TypeVar("ListPage", bound=Page)
-Item = TypeVar("Item")
 
 
 @cache
@@ -152,7 +143,7 @@ class Connection:
         path = f"/{method.containing_service.full_name}/{method.name}"
         return make_callable(path, type(request).SerializeToString, GetMessageClass(method.output_type).FromString)
 
-    async def call(
+    async def call[Request, Response](
         self,
         method: grpc.aio.UnaryUnaryMultiCallable[Request, Response],
         request: Request,
@@ -174,7 +165,7 @@ class Connection:
             retries or self.retries,
         )
 
-    async def download(
+    async def download[Request, Response](
         self, method: grpc.aio.UnaryStreamMultiCallable[Request, Response], request: Request
     ) -> list[Response]:
         """Read an entire stream into a list, starting again if the connection drops. Raises CallError."""
@@ -184,7 +175,7 @@ class Connection:
 
         return await self._call_with_retries(request, attempt, self.retries)
 
-    async def _call_with_retries(
+    async def _call_with_retries[Response](
         self, request: object, attempt: Callable[[float | None, Metadata], Awaitable[Response]], retries: Retries
     ) -> Response:
         attempts = Attempts(retries)
@@ -197,12 +188,12 @@ class Connection:
 
             await self.wait_after(error, attempts, metadata)
 
-    async def watch(
+    async def watch[Request, Response, Item](
         self,
         method: grpc.aio.UnaryStreamMultiCallable[Request, Response],
         request: Request,
         get_item: Callable[[Response], Item],
-    ) -> AsyncGenerator[Item, None]:
+    ) -> AsyncGenerator[Item]:
         """Yield items from a stream that sends the current state followed by updates.
 
         The first message must arrive within ``Retries.limit_s``. After that, the client keeps reconnecting whenever the
@@ -240,12 +231,12 @@ class Connection:
 
             await self.wait_after(error, attempts, metadata)
 
-    async def paginate(
+    async def paginate[ListRequest: PageRequest, ListPage: Page, Item](
         self,
         method: grpc.aio.UnaryUnaryMultiCallable[ListRequest, ListPage],
         request: ListRequest,
         get_items: Callable[[ListPage], Iterable[Item]],
-    ) -> AsyncGenerator[Item, None]:
+    ) -> AsyncGenerator[Item]:
         """Yield every item in a paginated list, fetching pages as needed. Raises CallError."""
         request.page_size = PAGE_SIZE
         while True:

@@ -1,13 +1,11 @@
 """The courier client, which keeps a stream open for the whole shift and reconnects automatically."""
 
-from __future__ import annotations
-
 import copy
 import time
 from collections.abc import AsyncGenerator, Callable, Collection
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from gig.client.courier_session import DEFAULT_BATCHING, Batching, CourierSession, Event, Refused
 from gig.client.messages import (
@@ -24,8 +22,8 @@ from gig.client.person import AsyncPerson
 from gig.client.server import Server, Token
 from gig.v1 import pb
 
-Vehicle: TypeAlias = Literal["car", "van", "motorcycle", "bicycle", "cargo_bike", "foot"]
-ExpenseKind: TypeAlias = Literal["toll", "parking", "congestion_charge", "airport_fee"]
+type Vehicle = Literal["car", "van", "motorcycle", "bicycle", "cargo_bike", "foot"]
+type ExpenseKind = Literal["toll", "parking", "congestion_charge", "airport_fee"]
 
 
 class AsyncCourierClient(AsyncPerson):
@@ -449,7 +447,7 @@ class AsyncCourierClient(AsyncPerson):
 
     # --- the connection
 
-    def events(self) -> AsyncGenerator[Event, None]:
+    def events(self) -> AsyncGenerator[Event]:
         """Yield offers, job and plan updates, and notices as they arrive, reconnecting automatically.
 
         If this raises an error, outgoing messages stay queued. Call ``events`` again to reconnect.

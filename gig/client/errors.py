@@ -1,7 +1,5 @@
 """Client exceptions, which carry the error details sent by the server."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 import grpc

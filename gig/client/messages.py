@@ -1,11 +1,9 @@
 """Build the API's protobuf messages from plain Python values."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Iterable
 from datetime import datetime
-from typing import Any, Literal, Protocol, TypeAlias
+from typing import Any, Literal, Protocol
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
@@ -26,12 +24,12 @@ class WithDecisionId(Protocol):
 
 
 # A job ID, or any message that contains one.
-AnyJob: TypeAlias = str | WithJobId
-AnyDecision: TypeAlias = str | WithDecisionId
+type AnyJob = str | WithJobId
+type AnyDecision = str | WithDecisionId
 # Latitude and longitude in degrees.
-AnyPosition: TypeAlias = tuple[float, float] | pb.Position
+type AnyPosition = tuple[float, float] | pb.Position
 # A string is treated as an address, which the server geocodes.
-AnyPlace: TypeAlias = AnyPosition | pb.Place | str
+type AnyPlace = AnyPosition | pb.Place | str
 # 2000-01-01 in Unix seconds. A device clock that shows an earlier time is assumed to be unset.
 _MIN_DEVICE_TIME_S = 946_684_800
 

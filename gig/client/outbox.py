@@ -1,7 +1,5 @@
 """A courier app's outbox: an ordered queue of unacknowledged messages, optionally persisted in SQLite."""
 
-from __future__ import annotations
-
 import os
 import sqlite3
 from collections import deque
@@ -10,7 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from enum import Enum, auto
 from pathlib import Path
-from typing import TypeAlias, get_args
+from typing import get_args
 
 import grpc
 
@@ -20,8 +18,8 @@ from gig.v1 import pb
 # --- Entries
 
 # Reports that are sent as unary RPCs rather than on the stream. Their request_id makes retries idempotent.
-Call: TypeAlias = pb.AddProofRequest | pb.AddExpenseRequest
-Message: TypeAlias = pb.ConnectRequest | Call
+Call = pb.AddProofRequest | pb.AddExpenseRequest
+Message = pb.ConnectRequest | Call
 
 # Messages with the same subject are delivered in order. The subject is either a job ID or one of these names, which
 # cannot clash with an ID because they contain a space.

@@ -1,7 +1,5 @@
 """Base classes with the methods shared by the rider, courier and operator clients."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import AsyncGenerator, Collection
 from contextlib import aclosing
@@ -75,7 +73,7 @@ class AsyncClient:
         method = self._connection.build_callable(request)
         return await self._connection.call(method, self._fill_defaults(request))
 
-    async def stream(self, request: Message) -> AsyncGenerator[Any, None]:
+    async def stream(self, request: Message) -> AsyncGenerator[Any]:
         """Call a server-streaming RPC and yield each response.
 
         Args:
@@ -233,7 +231,7 @@ class AsyncPerson(AsyncClient):
         response = await self._connection.call(self._connection.ratings.GetScore, request)
         return response.score
 
-    def ratings(self) -> AsyncGenerator[pb.Rating, None]:
+    def ratings(self) -> AsyncGenerator[pb.Rating]:
         """Yield the ratings that you have received."""
         request = pb.ListRatingsRequest(person_id=self._person_id)
         return self._connection.paginate(self._connection.ratings.ListRatings, request, lambda page: page.ratings)
@@ -243,7 +241,7 @@ class AsyncPerson(AsyncClient):
         request = pb.GetStandingRequest(person_id=self._person_id)
         return await self._connection.call(self._connection.ratings.GetStanding, request)
 
-    def decisions(self) -> AsyncGenerator[pb.Decision, None]:
+    def decisions(self) -> AsyncGenerator[pb.Decision]:
         """Yield the decisions about you, newest first."""
         request = pb.ListDecisionsRequest(person_id=self._person_id)
         return self._connection.paginate(

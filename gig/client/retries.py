@@ -1,7 +1,5 @@
 """Retry and backoff logic for requests and streams."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import random

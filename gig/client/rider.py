@@ -1,7 +1,5 @@
 """The client for ordering rides and deliveries."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Iterable
 from datetime import date, datetime
 from typing import Literal
@@ -138,7 +136,7 @@ class AsyncRiderClient(AsyncPerson):
         response = await self._connection.call(self._connection.jobs.GetJobRoute, request)
         return list(response.legs)
 
-    def jobs(self, *states: pb.JobState.ValueType) -> AsyncGenerator[pb.Job, None]:
+    def jobs(self, *states: pb.JobState.ValueType) -> AsyncGenerator[pb.Job]:
         """Yield your jobs, newest first.
 
         Args:
@@ -164,7 +162,7 @@ class AsyncRiderClient(AsyncPerson):
         response = await self._connection.call(self._connection.jobs.GetTrackingLink, request)
         return response.link
 
-    def watch(self, job: AnyJob) -> AsyncGenerator[pb.Job, None]:
+    def watch(self, job: AnyJob) -> AsyncGenerator[pb.Job]:
         """Yield a job's current state and then every update until the job ends, reconnecting automatically.
 
         Args:

@@ -1,7 +1,5 @@
 """Replay and compare variants from Python."""
 
-from __future__ import annotations
-
 import multiprocessing
 import warnings
 from collections.abc import Callable, Iterable, Sequence

@@ -1,7 +1,5 @@
 """Load and generate experiment inputs (traces and policies) from Python."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from numbers import Integral, Real

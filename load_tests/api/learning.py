@@ -1,7 +1,5 @@
 """Create and register the Gymnasium environment. Gymnasium is an optional dependency."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from importlib.util import find_spec

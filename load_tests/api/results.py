@@ -1,7 +1,5 @@
 """Experiment results as data frames and figures, with summaries for terminals and notebooks."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 import weakref

@@ -5,8 +5,6 @@
 - ``backup_mb``: the size of one backup.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """Put a cluster under load with simulated clients and couriers in several markets."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Coroutine

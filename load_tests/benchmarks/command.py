@@ -1,7 +1,5 @@
 """`gig bench`: one subcommand per benchmark, plus `gig bench all` to run a short version of each."""
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

@@ -6,8 +6,6 @@
 - ``recovery_s``: the longest time the server took to become ready after a restart.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import time

@@ -1,7 +1,5 @@
 """A bare grpc.aio server that runs in a separate process and provides a transport-only baseline."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import AsyncIterator

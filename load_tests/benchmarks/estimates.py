@@ -1,7 +1,5 @@
 """`gig bench estimates`: evaluate ETAs and demand forecasts on Wolt's Helsinki orders."""
 
-from __future__ import annotations
-
 import csv
 from collections import Counter
 from collections.abc import Iterator, Sequence

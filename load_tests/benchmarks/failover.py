@@ -5,8 +5,6 @@
   a new request is committed and acknowledged. For ``promote_replica``, it starts when the replica is promoted.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

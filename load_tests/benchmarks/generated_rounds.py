@@ -1,7 +1,5 @@
 """Generate reproducible synthetic rounds for the matching benchmarks."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from geo.travel.models import StraightLine

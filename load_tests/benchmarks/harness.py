@@ -1,7 +1,5 @@
 """Shared benchmark harness: definitions, progress reporting, output and exit codes."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import json
@@ -98,7 +96,7 @@ def build_command(benchmark: Benchmark) -> Callable[..., None]:
 
     # Typer derives the options from the signature, so expose the parameters of ``run`` plus --json.
     parameters = [
-        *inspect.signature(benchmark.run, eval_str=True).parameters.values(),
+        *inspect.signature(benchmark.run).parameters.values(),
         inspect.Parameter("as_json", inspect.Parameter.KEYWORD_ONLY, default=False, annotation=options.Json),
     ]
     command.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]

@@ -3,8 +3,6 @@
 ``pings_per_s`` is the number of location updates acknowledged per second at each batch size.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from typing import Annotated, Any

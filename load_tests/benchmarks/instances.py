@@ -11,8 +11,6 @@
 - ``violations``: the rules that a solution violates.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from pathlib import Path

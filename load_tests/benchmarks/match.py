@@ -3,8 +3,6 @@
 Times are medians in milliseconds. Costs are in milliseconds of pickup time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from time import perf_counter

@@ -4,8 +4,6 @@ Each request type is measured twice, in alternation, so that background load aff
 and the latencies refer to gRPC.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

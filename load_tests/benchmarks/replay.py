@@ -4,8 +4,6 @@
 - ``memory_mib``: resident memory, including the trace, sampled after each tenth of the day and at the end.
 """
 
-from __future__ import annotations
-
 import resource
 import time
 from pathlib import Path

@@ -9,8 +9,6 @@
 - ``lag_ms``: event loop lag with and without snapshots.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import time

@@ -1,7 +1,5 @@
 """Measure event loop lag and memory usage while pricing quotes through OSRM, as part of `gig bench roads`."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import secrets

@@ -1,7 +1,5 @@
 """`gig bench roads`: compare the speed and accuracy of matching on a precomputed travel time table with OSRM."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

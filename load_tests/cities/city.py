@@ -1,7 +1,5 @@
 """The city interface, random demand generation, and a synthetic city for when the Manhattan data is unavailable."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

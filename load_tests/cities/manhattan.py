@@ -5,8 +5,6 @@ pair of taxi zones in 15-minute intervals, with counts broken down by weekday (M
 zone 18N, in kilometres.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from functools import cached_property

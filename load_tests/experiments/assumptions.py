@@ -1,7 +1,5 @@
 """List the inputs that an experiment assumed because its trace does not record them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 import numpy as np

@@ -1,7 +1,5 @@
 """`gig calibrate`: fit tariffs and the fleet to part of a trace, then validate the fit on held-out days."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

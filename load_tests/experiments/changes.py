@@ -1,7 +1,5 @@
 """Say how the variants of a comparison differ, so that an effect is not credited to the wrong change."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -4,8 +4,6 @@ A change that only affects money is applied to the recorded work, which gives a 
 change is simulated. A simulation assigns most jobs to different couriers, so it only yields totals and distributions.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Split a trace into calendar days, which last 23 or 25 hours when daylight saving time starts or ends."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -31,7 +29,7 @@ def parse_time_zone(name: str | None) -> ZoneInfo | None:
     """Parse the --time-zone option. Exits with code 2 if the time zone is unknown."""
     try:
         return None if name is None else ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except ZoneInfoNotFoundError, ValueError, OSError:
         fail(f"--time-zone: {name!r} is not a time zone such as America/New_York", USAGE)
 
 

@@ -1,7 +1,5 @@
 """Experiment definitions. Each run replays the same trace with one policy and one seed."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Run an experiment end to end, writing its replays, tables, comparisons and report to one directory."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Choose the rates at which a replay applies a pay floor whose law did not exist on the trace's days."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from datetime import date
 

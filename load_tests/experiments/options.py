@@ -1,7 +1,5 @@
 """Shared options for the experiment commands, including whether to run replays locally or on Ray."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager

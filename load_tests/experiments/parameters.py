@@ -1,7 +1,5 @@
 """Override policy fields by dotted path."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import re

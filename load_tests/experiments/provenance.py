@@ -3,8 +3,6 @@
 A checkout and the wheel built from it have the same hash.
 """
 
-from __future__ import annotations
-
 import dis
 import hashlib
 import os
@@ -13,7 +11,7 @@ import platform
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from functools import cache, cached_property, lru_cache
+from functools import cache, lru_cache
 from importlib import import_module
 from importlib.util import find_spec
 from io import BytesIO
@@ -119,10 +117,8 @@ class _Pickler(cloudpickle.Pickler):
     def reducer_override(self, value: Any) -> object:
         if isinstance(value, CodeType) and value.co_filename:
             # cloudpickle drops the file name, which tracebacks and debuggers need. Pass it as bytes, because Python
-            # 3.13 interns the string, which would then pickle differently after the module is reimported.
+            # interns the string, which would then pickle differently after the module is reimported.
             return _restore_filename, (value.replace(co_filename=""), os.fsencode(value.co_filename))
-        if isinstance(value, cached_property):  # contains an unpicklable lock in Python 3.11
-            return cached_property, (value.func,), {"attrname": value.attrname}
         # A function wrapped in functools.cache, such as ``code_digest``, would otherwise be pickled by name only.
         if isinstance(value, type(code_digest)) and _is_copied(value.__module__):
             return _restore_cache, (value.__wrapped__, value.cache_parameters())

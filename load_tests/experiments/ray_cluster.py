@@ -1,7 +1,5 @@
 """Start Ray on this machine, or connect to a Ray cluster."""
 
-from __future__ import annotations
-
 import logging
 import os
 import secrets

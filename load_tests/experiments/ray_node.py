@@ -4,8 +4,6 @@ Ray ships this module to each node so that it can report a missing or mismatched
 imports must therefore be limited to the standard library and Ray.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from importlib.metadata import PackageNotFoundError, version
 from typing import Any

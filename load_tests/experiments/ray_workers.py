@@ -1,7 +1,5 @@
 """Run an experiment on a Ray cluster, with one task per replay."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Describe how simulated people respond to prices and pay, and warn if an experiment varies something they ignore."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from load_tests.experiments.design import Variant

@@ -1,7 +1,5 @@
 """`gig replay`: replay a trace under one or more policies, as a whole or day by day."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Reprice an event log for `gig counterfactual`, and write each courier's pay before and after."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import polars as pl

@@ -1,7 +1,5 @@
 """Execute a single experiment run and read its results."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Mapping, Sequence
@@ -35,7 +33,7 @@ def is_done(run: Run) -> bool:
     """Return whether the run already has complete results from the same inputs."""
     try:
         outcome = json.loads((run.folder / OUTCOME_FILE).read_text("utf-8-sig"))
-    except (OSError, json.JSONDecodeError):
+    except OSError, json.JSONDecodeError:
         return False
 
     if outcome.get("digest") != run.digest:

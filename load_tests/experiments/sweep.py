@@ -4,8 +4,6 @@ Values come from a grid or an optimiser. Each combination of values is called a 
 reports.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The interface for running an experiment's replays, and an implementation that uses local processes."""
 
-from __future__ import annotations
-
 import multiprocessing
 from abc import ABC, abstractmethod
 from collections.abc import Sequence

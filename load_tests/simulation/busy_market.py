@@ -1,7 +1,5 @@
 """Generate a reproducible event log for a busy market, covering every event type."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable
 from dataclasses import dataclass, field

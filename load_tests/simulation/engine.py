@@ -1,7 +1,5 @@
 """A discrete-event simulation that runs the production Market and scheduler on a simulated clock."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import suppress

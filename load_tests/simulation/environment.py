@@ -4,8 +4,6 @@ The agent adjusts costs, and the built-in solver then chooses among the round's 
 valid, and an all-zero action reproduces an ordinary replay.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from difflib import get_close_matches

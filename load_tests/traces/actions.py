@@ -4,8 +4,6 @@ Actions refer to a job or person (``about``) rather than an event, because a rep
 is excluded from traces because it is personal data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated, Literal
 

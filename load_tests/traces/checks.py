@@ -1,7 +1,5 @@
 """Drop duplicate requests and shifts, and find trips with impossible speeds or distances."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Helpers for reading Parquet files in batches and for converting and validating columns."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The sidecar layout file that specifies a CSV file's column names, time zone and currency."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping

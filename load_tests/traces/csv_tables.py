@@ -1,7 +1,5 @@
 """Read CSV files with any common separator and encoding, in batches of text columns."""
 
-from __future__ import annotations
-
 import codecs
 import gzip
 import io

@@ -3,8 +3,6 @@
 Warn if most requests are far from the zones or couriers, for example because latitude and longitude are swapped.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any

@@ -3,8 +3,6 @@
 `gig demo` imports this module, so it must not depend on the `research` extra.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

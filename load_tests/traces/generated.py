@@ -1,7 +1,5 @@
 """Generate a reproducible day of rides at any scale, for benchmarks or for trying commands without real data."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

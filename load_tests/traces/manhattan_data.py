@@ -3,8 +3,6 @@
 `gig demo` imports this module, so it must not depend on the `research` extra.
 """
 
-from __future__ import annotations
-
 import importlib.util
 from pathlib import Path
 

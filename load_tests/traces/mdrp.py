@@ -3,8 +3,6 @@
 Format and rules: Reyes, Erera, Savelsbergh, Sahasrabudhe, O'Neil, "The Meal Delivery Routing Problem" (2018).
 """
 
-from __future__ import annotations
-
 import csv
 import math
 from dataclasses import dataclass

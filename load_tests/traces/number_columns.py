@@ -3,8 +3,6 @@
 Only a cell such as "1.200" or "1,200" has two possible values. The other cells of its file decide between them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field

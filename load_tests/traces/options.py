@@ -1,7 +1,5 @@
 """Options shared by all commands that read a trace."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

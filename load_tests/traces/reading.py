@@ -1,7 +1,5 @@
 """Stream a trace in any supported format, or load it into memory."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

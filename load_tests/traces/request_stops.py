@@ -1,7 +1,5 @@
 """Validate intermediate stops, and extract them from the jobs in an event log."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any

@@ -5,8 +5,6 @@ traces, which use metres with y as latitude and x as longitude. The ``recorded_â
 or null if the source omits them. Replays compute their own outcomes.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

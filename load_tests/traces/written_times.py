@@ -1,7 +1,5 @@
 """Convert the times in users' own tables to UTC, keeping the times of each row in order."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress

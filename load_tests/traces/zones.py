@@ -4,8 +4,6 @@ Zones come from a shapefile, a GeoJSON file or a table of centroids. The geometr
 this module only where it is needed.
 """
 
-from __future__ import annotations
-
 import lzma
 import struct
 import warnings
@@ -58,7 +56,8 @@ class ZonePoints:
     def box(self) -> tuple[float, float, float, float]:
         """Return the bounding box of all points as (south, west, north, east), in degrees."""
         flat = self.points.reshape(-1, 2)
-        return (*flat.min(axis=0).tolist(), *flat.max(axis=0).tolist())
+        (south, west), (north, east) = flat.min(axis=0).tolist(), flat.max(axis=0).tolist()
+        return south, west, north, east
 
     def find_rows(self, zones: Ints) -> Ints:
         """Return each zone's row index, or UNKNOWN_ZONE if it is not found."""

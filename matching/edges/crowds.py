@@ -5,8 +5,6 @@ left unmatched. If that number exceeds ``candidates_per_job``, the search consid
 jobs. Otherwise they wait for the next round, when closer couriers may be available.
 """
 
-from __future__ import annotations
-
 import numpy as np
 import scipy
 

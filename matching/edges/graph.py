@@ -1,7 +1,5 @@
 """A round's sparse candidate graph. Each edge links a courier to one or more jobs, with a route and a cost."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from functools import cache
 

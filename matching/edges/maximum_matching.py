@@ -1,7 +1,5 @@
 """Maximum-cardinality bipartite matching: assign as many jobs as possible, ignoring costs."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from geo.units import Ints

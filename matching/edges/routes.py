@@ -1,7 +1,5 @@
 """Find the cheapest route for a courier and a set of new jobs by enumerating stop sequences."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 

@@ -6,8 +6,6 @@ possible while favouring the front of the queue (Edmonds and Fulkerson, "Transve
 Couriers who are not eligible for any job keep their place.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from geo.units import Floats, Ints

@@ -1,7 +1,5 @@
 """Base classes for eligibility filters on capabilities, job-courier pairs, pickups and routes."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from dataclasses import dataclass

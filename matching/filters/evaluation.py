@@ -1,7 +1,5 @@
 """Evaluate the eligibility filters for many pairs and routes at once."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import reduce

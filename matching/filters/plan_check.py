@@ -1,7 +1,5 @@
 """Check whether a plan proposed for a courier is feasible, and report any constraint violations."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Shared types for columnar tables, including vehicle types, skills and capacities."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import Field, dataclass, fields
 from functools import cache

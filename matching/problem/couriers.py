@@ -1,7 +1,5 @@
 """The couriers in a round and their plans (the stops they have already accepted)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any

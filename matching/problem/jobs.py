@@ -1,7 +1,5 @@
 """The open jobs in a round, with their stops and ride times."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import reduce
 from typing import Any

@@ -1,7 +1,5 @@
 """The result of a round: which courier, if any, is assigned to each job, and the costs behind that decision."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from geo.units import Ints

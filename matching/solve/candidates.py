@@ -1,7 +1,5 @@
 """Generate the candidate couriers for each job, with their routes and costs."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 import numpy as np

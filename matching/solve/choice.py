@@ -3,8 +3,6 @@
 This module also provides a greedy baseline, used when the policy selects it or when the solver fails.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 import numpy as np

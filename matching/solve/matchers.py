@@ -1,14 +1,12 @@
 """The matcher plugin interface: input and output types, the built-in matcher and result validation."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, fields, is_dataclass, replace
 from functools import cached_property
 from operator import index
 from time import perf_counter
-from typing import Any, TypeVar
+from typing import Any
 
 import numpy as np
 import numpy.typing as npt
@@ -22,8 +20,6 @@ from matching.problem import MISSING, Couriers, Insertion, OpenJobs, Problem, Sh
 from matching.solve.assignment import Assignment
 from matching.solve.choice import Choice, choose_best
 from matching.solve.round import build_assignment, prepare
-
-T = TypeVar("T")
 
 # Placeholder in ``Route.stops`` for the courier's next accepted stop.
 ACCEPTED = -1
@@ -116,7 +112,7 @@ Matches = Iterable[tuple[int, int] | Route] | Mapping[int, int]
 Matcher = Callable[[MatchingProblem], Matches]
 
 
-def _make_read_only(value: T) -> T:
+def _make_read_only[T](value: T) -> T:
     """Return a read-only view of an array, or of all the arrays in a dataclass."""
     view: Any = value
     if isinstance(value, np.ndarray):

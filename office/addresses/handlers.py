@@ -3,8 +3,6 @@
 This module never logs or stores search queries.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Estimate the position of an unmapped house from the mapped houses on the same street."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

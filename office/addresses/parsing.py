@@ -1,7 +1,5 @@
 """Extract house numbers, countries and notes (such as the floor) from free-text addresses, without map data."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Sequence

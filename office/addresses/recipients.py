@@ -4,8 +4,6 @@ There is no separate address book. Data retention and erasure reduce the precisi
 labels and contacts. Because the lookup skips unlabelled stops, it never returns one of these imprecise positions.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

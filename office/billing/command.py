@@ -1,7 +1,5 @@
 """`gig month`: show, export and settle monthly balances."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

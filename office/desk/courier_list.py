@@ -1,7 +1,5 @@
 """List and search couriers. Online couriers come first (newest shift first), followed by offline and new ones."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Mapping
 

@@ -1,7 +1,5 @@
 """Reconstruct the dispatch desk's overview for a past time by replaying the event log in a separate process."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, deque
 from concurrent.futures import BrokenExecutor

@@ -1,7 +1,5 @@
 """List and search jobs. Active jobs are read from memory, followed by finished jobs from the SQL projections."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Collection, Iterable

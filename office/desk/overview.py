@@ -1,7 +1,5 @@
 """Build the dispatch desk's market overview: public counts per H3 cell, positions and recent decisions."""
 
-from __future__ import annotations
-
 import zlib
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Stream the market overview to the dispatch desk, computing each update once for all viewers."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import zlib

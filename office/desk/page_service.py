@@ -1,7 +1,5 @@
 """PageService: serve live and historical overviews to the dispatch desk, and tell web pages when to refresh."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Hashable
 from time import monotonic
@@ -32,19 +30,15 @@ class PageService:
 
     async def watch_public_overview(
         self, _call: Call[pb.WatchPublicOverviewRequest]
-    ) -> AsyncGenerator[pb.WatchPublicOverviewResponse, None]:
+    ) -> AsyncGenerator[pb.WatchPublicOverviewResponse]:
         async for overview in self._overviews.watch(PUBLIC):
             yield pb.WatchPublicOverviewResponse(overview=overview)
 
-    async def watch_overview(
-        self, call: Call[pb.WatchOverviewRequest]
-    ) -> AsyncGenerator[pb.WatchOverviewResponse, None]:
+    async def watch_overview(self, call: Call[pb.WatchOverviewRequest]) -> AsyncGenerator[pb.WatchOverviewResponse]:
         async for overview in self._overviews.watch(call.caller.role):
             yield pb.WatchOverviewResponse(overview=overview)
 
-    async def replay_overview(
-        self, call: Call[pb.ReplayOverviewRequest]
-    ) -> AsyncGenerator[pb.ReplayOverviewResponse, None]:
+    async def replay_overview(self, call: Call[pb.ReplayOverviewRequest]) -> AsyncGenerator[pb.ReplayOverviewResponse]:
         time_s = min(timestamp_us(call.request.time), self._runtime.clock.now()) / SECOND
         yield pb.ReplayOverviewResponse(progress=0.0)  # on a busy machine, the first step can take a minute
 
@@ -77,9 +71,7 @@ class PageService:
         numbers = await lookups.fetch_job_numbers(await runtime.wait_for_projections(), runtime.market_id, job_ids)
         return pb.GetJobNumbersResponse(numbers=[numbers.get(job_id, 0) for job_id in job_ids])
 
-    async def watch_activity(
-        self, call: Call[pb.WatchActivityRequest]
-    ) -> AsyncGenerator[pb.WatchActivityResponse, None]:
+    async def watch_activity(self, call: Call[pb.WatchActivityRequest]) -> AsyncGenerator[pb.WatchActivityResponse]:
         runtime = self._runtime
         person_id = call.request.person_id
         while True:

@@ -1,7 +1,5 @@
 """The history of a job or courier, as sentences."""
 
-from __future__ import annotations
-
 import asyncio
 
 from dispatcher.core.errors import NotFound

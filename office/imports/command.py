@@ -1,7 +1,5 @@
 """`gig job place` and `gig job import`: enter orders for a client."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import datetime, tzinfo
 from pathlib import Path

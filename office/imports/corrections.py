@@ -1,7 +1,5 @@
 """Update a job when its spreadsheet row is re-imported. Only the values that the file has changed are applied."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 from datetime import date
@@ -144,7 +142,7 @@ def keep_unchanged_place(job_place: pb.Place, row_place: pb.Place) -> Iterator[N
     address = row_place.address
     try:
         yield
-    except (InvalidField, WrongState):
+    except InvalidField, WrongState:
         if not _is_part_of_label(address, job_place.label):
             raise
         is_same = True

@@ -4,8 +4,6 @@ In a spreadsheet application, separators and date order depend on the user's loc
 point, no thousands separator and ISO 8601 dates.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import date, datetime, time, timedelta
 from decimal import ROUND_HALF_UP, Decimal

@@ -1,7 +1,5 @@
 """Parse uploaded spreadsheets in a child process, so that a slow file cannot stall the market."""
 
-from __future__ import annotations
-
 from concurrent.futures import BrokenExecutor
 
 from office.imports.headings import Naming
@@ -37,7 +35,7 @@ class OrderReader:
 
         try:
             orders = await self._process.run(read_orders, *arguments)
-        except (TimeoutError, BrokenExecutor):
+        except TimeoutError, BrokenExecutor:
             raise build_unreadable_error(
                 "took too long to read: copy the orders into a new file, or save it as CSV"
             ) from None

@@ -1,7 +1,5 @@
 """Read the rows of an uploaded CSV or XLSX file as a spreadsheet application would display them."""
 
-from __future__ import annotations
-
 import csv
 import io
 import warnings

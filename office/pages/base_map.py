@@ -1,7 +1,5 @@
 """Serve base map tiles from a PMTiles file, along with the settings the web UI needs to draw them."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import json

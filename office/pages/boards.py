@@ -1,9 +1,7 @@
 """Serve the web UI's dashboard definitions and, for operators, the time series behind their charts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from aiohttp import hdrs, web
 from pydantic_core import to_json
@@ -21,7 +19,6 @@ from services.metrics.boards import BOARDS
 from services.metrics.boards.server import CLUSTER
 from services.runtime.metrics import PrometheusStatus
 
-Choice = TypeVar("Choice")
 CURVE_READERS = (Role.OPERATOR,)
 
 
@@ -61,7 +58,7 @@ async def serve_curves(router: Router, prometheus: PrometheusStatus, request: we
         return _respond({"reason": str(error)})
 
 
-def _read_choice(request: web.Request, name: str, choices: Mapping[str, Choice]) -> Choice:
+def _read_choice[Choice](request: web.Request, name: str, choices: Mapping[str, Choice]) -> Choice:
     try:
         return choices[request.query[name]]
     except KeyError:

@@ -4,8 +4,6 @@ Prometheus uses wall-clock time, but a demo's market clock runs faster and at a 
 exported as a metric of its own and used to convert periods, windows and time axes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Collection, Sequence

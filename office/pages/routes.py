@@ -1,7 +1,5 @@
 """Add the web apps, their base map and their sign-in flow to the HTTP server, with an access rule for each route."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Mapping
 from functools import partial

@@ -1,7 +1,5 @@
 """Generate map tiles with streets, water and place names. Requires the ``roads`` extra."""
 
-from __future__ import annotations
-
 import gzip
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -86,7 +84,7 @@ def _find_sea(landmarks: Sequence[Landmark], frame: shapely.Polygon) -> Iterator
 
     # The extract clips coastlines, so extend their loose ends beyond the frame to form closed polygons.
     coast = shapely.MultiLineString(lines)
-    extensions = shapely.shortest_line(shapely.get_parts(coast.boundary), frame.buffer(BORDER_DEGREES).exterior)
+    extensions = shapely.shortest_line(shapely.get_parts(coast.boundary), frame.buffer(BORDER_DEGREES).boundary)
     edges = shapely.union_all([coast, frame.exterior, *extensions])
 
     # Probe both sides of each segment. Latitude comes first, which mirrors left and right.

@@ -1,7 +1,5 @@
 """`gig report`: draft and verify the documents required by Directive (EU) 2024/2831, based on the event log."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

@@ -8,8 +8,6 @@ free text, so erasure and data retention do not affect them.
 Each total has a key such as "pay/base", where the part before the slash is its *family*.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections import Counter

@@ -4,8 +4,6 @@ Field names double as the keys in the JSON output. Amounts are in minor currency
 figure is None if there is no data for it, or if it would compare fewer than ten people.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 Each file is stamped with the request that produced it, so the report can be reproduced later.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

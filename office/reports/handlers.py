@@ -1,7 +1,5 @@
 """Generate draft Platform Work Directive reports from the event log in a separate process."""
 
-from __future__ import annotations
-
 import asyncio
 import calendar
 from concurrent.futures import BrokenExecutor

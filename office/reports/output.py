@@ -1,7 +1,5 @@
 """Language selection and output directory handling for commands that write documents."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Read only the events a report needs: those in the reporting period, plus those in ``Records.milestones``."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import UTC
 

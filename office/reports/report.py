@@ -1,7 +1,5 @@
 """The finished report, which combines a period's aggregated totals with the figures computed from them."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from dataclasses import dataclass, replace
 from importlib.metadata import version

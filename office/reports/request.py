@@ -1,7 +1,5 @@
 """Report parameters, such as the type and period. Together with the event log, they determine every figure."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import date
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Render a self-contained HTML report with key facts, charts and tables."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from importlib import resources

@@ -5,8 +5,6 @@ The audit sees only observed offers and their outcomes, never a policy's weights
 ``attributes``, and ``report`` presents the ``results``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import polars as pl

@@ -1,7 +1,5 @@
 """The attributes that the audit tests, and how each is split into levels that can be compared."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -208,7 +206,8 @@ def _split_numbers(column: pl.Series, currency: str, couriers: int) -> tuple[Int
         return Comparison(above, below, is_required)
 
     def to_levels(cuts: Sequence[float]) -> Ints:
-        return np.where(np.isnan(values), -1, np.searchsorted(cuts, values))
+        levels: Ints = np.where(np.isnan(values), -1, np.searchsorted(cuts, values))
+        return levels
 
     quartiles = compare(0.75, 0.25, is_required=True)
     if couriers < MIN_COURIERS_FOR_DECILES:

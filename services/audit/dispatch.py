@@ -4,8 +4,6 @@ One conditional logit predicts the recipient from legitimate factors, such as pi
 attributes. Fitting them together keeps one practice from being mistaken for another.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import numpy as np

@@ -3,8 +3,6 @@
 docs/guides/audit.md describes the columns.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

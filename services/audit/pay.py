@@ -1,7 +1,5 @@
 """The pay model: does a similar trip pay differently depending on the courier or on another attribute?"""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import numpy as np

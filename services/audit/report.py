@@ -1,7 +1,5 @@
 """Present an audit as tables, charts and an HTML page."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Turn the models' estimates into verdicts, with a correction for multiple comparisons."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime

@@ -4,8 +4,6 @@ Intervals are two-sided, with error probability ``tail`` in each tail. Labels ar
 by ``encode``.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

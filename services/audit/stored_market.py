@@ -1,7 +1,5 @@
 """Read a market's observations from its database, and store the audit result there for the server to export."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from dispatcher.core.messages import parse_enum_value

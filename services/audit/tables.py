@@ -1,7 +1,5 @@
 """Convert a user's tables of trips, offers and candidates into observations, skipping and counting invalid rows."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from typing import Literal, NamedTuple

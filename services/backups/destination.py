@@ -1,7 +1,5 @@
 """Decide where a database is backed up, and keep it from being migrated without a backup."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

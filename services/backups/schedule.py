@@ -1,7 +1,5 @@
 """Run automatic backups every hour and before an upgrade."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time
@@ -55,7 +53,7 @@ class BackupSchedule:
         needs_migration = self._destination.needs_migration
         try:
             newest = await asyncio.wait_for(asyncio.to_thread(read_newest_manifest, self._folder), READ_LIMIT_S)
-        except (OSError, ValueError):  # the first hourly backup will report the cause
+        except OSError, ValueError:  # the first hourly backup will report the cause
             if needs_migration:
                 check_may_migrate(self._settings, f"{self._folder} cannot be read")
             log.warning("cannot read %s, so the server is starting without backing up first", self._folder)

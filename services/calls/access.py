@@ -1,7 +1,5 @@
 """Role-based access rules for RPCs and web pages, which define whose data each role can read or change."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from enum import Enum

@@ -1,7 +1,5 @@
 """The message bus interface between edges and workers, with an in-memory implementation for standalone servers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import suppress
@@ -73,7 +71,7 @@ class Bus(Protocol):
     async def request(self, market_id: str, call: Call[Any]) -> bytes:
         """Execute a unary RPC, raising NotServed if it has not started by ``call.begin_by_s``."""
 
-    def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
+    def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes]:
         """Execute a server-streaming RPC. If a response is lost, the stream fails with NotServed."""
 
     def connect(self, market_id: str, call: Call[pb.Hello], outbox: Outbox) -> CourierConnection:
@@ -117,7 +115,7 @@ class MemoryBus:
     async def request(self, market_id: str, call: Call[Any]) -> bytes:
         return await self._get_market_calls(market_id).respond(call)
 
-    def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
+    def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes]:
         return self._get_market_calls(market_id).stream(call)
 
     def connect(self, market_id: str, call: Call[pb.Hello], outbox: Outbox) -> CourierConnection:

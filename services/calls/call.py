@@ -1,12 +1,10 @@
 """An authenticated and validated RPC, as the edge passes it to the worker."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import AbstractAsyncContextManager
 from dataclasses import KW_ONLY, dataclass, field, replace
 from time import monotonic
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from google.protobuf.message import Message
 
@@ -23,8 +21,6 @@ EVERYBODY = ""
 # The maximum time that a request waits for its market, in wall-clock seconds.
 MAX_WAIT_S = 20.0
 
-M = TypeVar("M", bound=Message)
-
 
 class ConcurrencySlot(Protocol):
     """One of the edge's limited slots for in-flight requests."""
@@ -34,7 +30,7 @@ class ConcurrencySlot(Protocol):
 
 
 @dataclass(slots=True)
-class Call(Generic[M]):
+class Call[M: Message]:
     """An RPC that the edge has authenticated, rate-limited, validated and authorised.
 
     It also tracks whose data is read. The worker calls ``report`` for people whose data appears in a response without

@@ -1,7 +1,5 @@
 """The authenticated caller of an RPC, with the roles and markets that their bearer token grants."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Collection

@@ -3,14 +3,12 @@
 The export replaces validation rules with comments and adds file options for Go and Java.
 """
 
-from __future__ import annotations
-
 import json
 import textwrap
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from importlib import resources
 from itertools import accumulate
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from buf.validate import validate_pb2
 from google.protobuf import descriptor_pool
@@ -37,7 +35,7 @@ RULES_FILE = validate_pb2.DESCRIPTOR.name
 # All validation rules are extensions with this field number.
 RULES = validate_pb2.field.number
 # A path identifies a part of a file: a sequence of field numbers (from descriptor.proto) and list indexes.
-Path: TypeAlias = tuple[int, ...]
+type Path = tuple[int, ...]
 IMPORTS = FileDescriptorProto.DEPENDENCY_FIELD_NUMBER
 MESSAGES = FileDescriptorProto.MESSAGE_TYPE_FIELD_NUMBER
 FIELDS = DescriptorProto.FIELD_FIELD_NUMBER

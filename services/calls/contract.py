@@ -1,7 +1,5 @@
 """List the API's services and methods from the protobuf descriptors."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -4,8 +4,6 @@ All three have the format ``<prefix><device id>_<secret><check digits>``. The de
 check digits let the edge reject guessed tokens without contacting that market.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import re

@@ -1,7 +1,5 @@
 """Parse JSON requests, for the HTTP API and for `gig call`."""
 
-from __future__ import annotations
-
 import json
 import math
 from itertools import islice

@@ -1,7 +1,5 @@
 """The fields that each kind of staff request uses. Any other field would be ignored, so it is rejected."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 

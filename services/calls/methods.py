@@ -4,8 +4,6 @@ The metadata comes from the method options defined in proto/gig/v1/options.proto
 roles, or the server will not start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from google.protobuf.descriptor import MethodDescriptor

@@ -3,8 +3,6 @@
 Spans record the method, market, caller's role and status, but never identify a person.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncGenerator, Iterator
 from contextlib import aclosing, contextmanager
@@ -72,7 +70,7 @@ class TracedWorker:
         with self._span(call):
             return await self._market_calls.respond(call)
 
-    async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
+    async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes]:
         with self._span(call):
             async with aclosing(self._market_calls.stream(call)) as responses:
                 async for response in responses:

@@ -1,7 +1,5 @@
 """Optional RPC tracing. OpenTelemetry is imported only if a collector is configured in the environment."""
 
-from __future__ import annotations
-
 import logging
 import os
 

@@ -1,7 +1,5 @@
 """Shared CLI options, including those generated from settings."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import os
@@ -89,7 +87,7 @@ def with_settings(
         ]
 
         parameters = []
-        for parameter in inspect.signature(command, eval_str=True).parameters.values():
+        for parameter in inspect.signature(command).parameters.values():
             if parameter.name == "settings":
                 parameters += setting_parameters
             else:
@@ -116,7 +114,7 @@ def with_options(name: str, factory: Callable[..., object], command: Callable[..
         factory: A callable whose parameters each become an option or argument.
         command: The command to wrap.
     """
-    own_parameters = dict(inspect.signature(command, eval_str=True).parameters)
+    own_parameters = dict(inspect.signature(command).parameters)
     del own_parameters[name]
 
     @wraps(command)
@@ -124,7 +122,7 @@ def with_options(name: str, factory: Callable[..., object], command: Callable[..
         own_arguments = {key: arguments.pop(key) for key in own_parameters}
         command(**{name: factory(**arguments)}, **own_arguments)
 
-    shared_parameters = inspect.signature(factory, eval_str=True).parameters
+    shared_parameters = inspect.signature(factory).parameters
     parameters = [
         parameter.replace(kind=Parameter.KEYWORD_ONLY)
         for parameter in (*own_parameters.values(), *shared_parameters.values())

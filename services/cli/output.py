@@ -1,7 +1,5 @@
 """CLI output helpers: progress bars, and tables for terminals and pipes."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import sys

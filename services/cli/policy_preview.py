@@ -1,7 +1,5 @@
 """Describe what recorded work would have paid under another policy."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import UTC, tzinfo
 

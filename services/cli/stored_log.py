@@ -1,7 +1,5 @@
 """Open an event log from a running server, a data directory or a file."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from datetime import UTC, tzinfo

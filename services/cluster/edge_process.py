@@ -1,7 +1,5 @@
 """The `gig edge` process, which accepts API requests and forwards each one to the worker hosting its market."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from typing import Final

@@ -1,7 +1,5 @@
 """Cluster administration: list processes, move markets between workers, and drain workers."""
 
-from __future__ import annotations
-
 import asyncio
 
 from nats.aio.client import Client

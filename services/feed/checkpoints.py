@@ -4,8 +4,6 @@ The position comes from the market's last message in the stream and from a check
 alone is not enough: old messages expire, so a quiet market may have none left.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import AsyncIterator, Collection, Sequence

@@ -3,8 +3,6 @@
 Batches are published atomically, so a market's last message in the stream shows where to resume, even after a crash.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging
@@ -227,7 +225,7 @@ class Feed:
         while True:
             try:
                 return await fetch_log_ends(self._pool)
-            except (asyncpg.UndefinedTableError, asyncpg.UndefinedColumnError):
+            except asyncpg.UndefinedTableError, asyncpg.UndefinedColumnError:
                 if not has_logged:
                     log.info("Waiting for the first worker of this version, which prepares the database")
                 has_logged = True

@@ -4,8 +4,6 @@ Published messages are immutable, so they never include person IDs or user-writt
 data requires no changes to the stream.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import suppress

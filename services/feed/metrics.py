@@ -1,7 +1,5 @@
 """Prometheus metrics for the change feed."""
 
-from __future__ import annotations
-
 from prometheus_client import CollectorRegistry, Counter, Gauge
 
 

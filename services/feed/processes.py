@@ -1,7 +1,5 @@
 """Run the change feed or another task as a standalone process that stops on SIGTERM or Ctrl-C."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import signal

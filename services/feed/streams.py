@@ -1,7 +1,5 @@
 """Name, create and read the JetStream streams used by the change feed."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Collection
@@ -140,15 +138,8 @@ async def follow_messages(
     count = 1
     while True:
         timeout_s = WAIT_S if count == 1 else BATCH_WAIT_S
-        fetch_task = asyncio.ensure_future(reader.fetch(count, timeout=timeout_s))
-        fetch_task.add_done_callback(_note_error)
         try:
-            # ``fetch`` uses asyncio.wait_for, which can swallow a cancellation in Python 3.11. asyncio.wait cannot.
-            await asyncio.wait([fetch_task])
-            messages = fetch_task.result()
-        except asyncio.CancelledError:
-            fetch_task.cancel()
-            raise
+            messages = await reader.fetch(count, timeout=timeout_s)
         except NoMessages:
             messages = []
         except NatsClientError as error:
@@ -184,9 +175,3 @@ async def _is_lost(reader: JetStreamContext.PullSubscription) -> bool:
     except NatsClientError:  # NATS is not responding
         return False
     return False
-
-
-def _note_error(fetch_task: asyncio.Future[list[Msg]]) -> None:
-    """Retrieve an abandoned fetch's exception, so that asyncio does not log it as unhandled."""
-    if not fetch_task.cancelled():
-        fetch_task.exception()

@@ -1,7 +1,5 @@
 """Validate the GPS fixes in a location batch, and notify couriers whose fixes are unusable."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Install packages from conda-forge. Requires the ``postgres`` extra."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from concurrent.futures.process import BrokenProcessPool

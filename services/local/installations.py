@@ -1,7 +1,5 @@
 """Shared helpers for installing third-party software, with a separate directory for each version."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

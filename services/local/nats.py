@@ -1,7 +1,5 @@
 """Run NATS servers as child processes, for single-machine clusters and tests."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets
@@ -213,7 +211,7 @@ def _fetch_monitoring_page(monitor_port: int, path: str) -> bytes | None:
         connection.request("GET", path)
         response = connection.getresponse()
         return response.read() if response.status == HTTPStatus.OK else None
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return None
     finally:
         connection.close()

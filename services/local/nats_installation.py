@@ -1,7 +1,5 @@
 """Install nats-server from the official Debian package. Works on any Linux distribution, without root access."""
 
-from __future__ import annotations
-
 import hashlib
 import lzma
 import platform

@@ -1,7 +1,5 @@
 """Locate the nats-server executable."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Find free ports for servers that run as child processes."""
 
-from __future__ import annotations
-
 import socket
 from collections import deque
 from random import SystemRandom

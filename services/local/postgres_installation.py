@@ -1,7 +1,5 @@
 """Install PostgreSQL from conda-forge. Requires the ``postgres`` extra."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

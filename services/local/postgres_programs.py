@@ -1,7 +1,5 @@
 """Locate the PostgreSQL server and client executables."""
 
-from __future__ import annotations
-
 import pwd
 import re
 import shutil

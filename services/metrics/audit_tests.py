@@ -1,7 +1,5 @@
 """Dashboard tiles for the built-in audit tests, kept separate because servers never import ``services.audit``."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -1,7 +1,5 @@
 """The Prometheus exporter for measures: pay, working time, surge, ratings and automated decisions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from itertools import accumulate
 from math import inf

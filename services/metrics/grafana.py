@@ -1,7 +1,5 @@
 """Generate the Grafana dashboards. Run `make dashboards` to write them; a test checks that they are up to date."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,11 +1,8 @@
 """Build and lay out Grafana panels."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from string import ascii_uppercase
-from typing import TypeVar
 
 from grafana_foundation_sdk.builders import common, dashboard, prometheus, stat, table, timeseries
 from grafana_foundation_sdk.models.common import (
@@ -72,7 +69,6 @@ AUDIT_AGE = number(
 )
 
 AnyPanel = stat.Panel | timeseries.Panel | table.Panel
-ScaledPanel = TypeVar("ScaledPanel", stat.Panel, timeseries.Panel)
 
 
 def build_panels(row: Row) -> Iterator[AnyPanel]:
@@ -172,7 +168,7 @@ def _build_targets(panel: Panel) -> Iterator[prometheus.Dataquery]:
         yield prometheus.Dataquery().expr(f"({expr}) > -Inf < +Inf").ref_id(ref_id).legend_format(name or panel.title)
 
 
-def _apply_scale(builder: ScaledPanel, panel: Panel) -> ScaledPanel:
+def _apply_scale[ScaledPanel: (stat.Panel, timeseries.Panel)](builder: ScaledPanel, panel: Panel) -> ScaledPanel:
     builder.unit(panel.unit.value).thresholds(_build_thresholds(panel.limit))
     if panel.unit is Unit.MONEY:
         builder.decimals(max(DIGITS.values()))  # an upper bound: the query rounds to the currency's minor unit

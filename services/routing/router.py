@@ -3,8 +3,6 @@
 A router has one server per routing profile. Markets in the same process that use the same router share its cache.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence

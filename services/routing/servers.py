@@ -4,8 +4,6 @@ A failing server is taken out of use and probed until it recovers, and both tran
 external, or an osrm-routed child process that is started and restarted automatically.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import subprocess
@@ -15,7 +13,6 @@ from math import inf
 from pathlib import Path
 from tempfile import TemporaryFile
 from time import monotonic
-from typing import TypeVar
 
 from prometheus_client import Histogram
 
@@ -28,7 +25,6 @@ from services.runtime.tasks import wait_for
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 
 # --- Health checks
 
@@ -71,7 +67,7 @@ class WatchedServer:
         self._failed = asyncio.Event()
         self._connections = asyncio.Semaphore(MAX_CONNECTIONS)
 
-    async def ask(self, request: Callable[[RouterClient], Awaitable[T]], until_s: float = inf) -> T | None:
+    async def ask[T](self, request: Callable[[RouterClient], Awaitable[T]], until_s: float = inf) -> T | None:
         """Return a request's result, or None if it fails or cannot start by the monotonic time ``until_s``.
 
         Waiting too long for a free connection does not count as a server failure.

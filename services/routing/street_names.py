@@ -1,7 +1,5 @@
 """Tokenise addresses for comparison, normalising case, accents and abbreviations."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from functools import cache

@@ -1,7 +1,5 @@
 """The market clock, which is monotonic even across restarts and can be sped up for demos."""
 
-from __future__ import annotations
-
 import logging
 import mmap
 import time

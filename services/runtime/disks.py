@@ -1,7 +1,5 @@
 """Monitor the free space on the disks that a server writes to."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import Mapping

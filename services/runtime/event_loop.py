@@ -1,7 +1,5 @@
 """Measure the event loop's lag and utilisation, and detect saturation."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from math import inf

@@ -3,8 +3,6 @@
 The instructions assume a clone, as the project is not on a package index.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from importlib import import_module

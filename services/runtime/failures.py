@@ -1,7 +1,5 @@
 """Log and count a market's unexpected but non-fatal errors, and back off from work that keeps failing."""
 
-from __future__ import annotations
-
 import logging
 import secrets
 from collections import Counter

@@ -1,7 +1,5 @@
 """Logging setup, with filters that redact personal data and rate-limit messages triggered by clients."""
 
-from __future__ import annotations
-
 import logging
 import traceback
 from time import monotonic

@@ -1,7 +1,5 @@
 """Resolve per-market settings by combining the global settings with the markets file."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Process-level metrics and the HTTP endpoint that exposes them to Prometheus."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
@@ -146,7 +144,7 @@ async def render_metrics(registry: Registry, accept: str) -> tuple[bytes, str]:
     """
     try:
         encode, content_type = choose_encoder(accept)
-    except (TypeError, ValueError):  # the version in the header is not a number
+    except TypeError, ValueError:  # the version in the header is not a number
         encode, content_type = choose_encoder("")
 
     for prepare in registry.preparations:

@@ -1,7 +1,5 @@
 """Connect to the cluster's NATS servers using the configured credentials."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random
@@ -90,7 +88,7 @@ def _read_user(credentials: Path) -> str:
         return str(jwt.decode(token, options={"verify_signature": False})["name"])
     except OSError as error:
         raise SettingsError(f"nats_credentials: cannot read {credentials}: {error.strerror}") from None
-    except (ValueError, LookupError, jwt.PyJWTError):
+    except ValueError, LookupError, jwt.PyJWTError:
         raise SettingsError(f"nats_credentials: {credentials} is not a NATS credentials file") from None
 
 

@@ -1,7 +1,5 @@
 """The ways in which people write numbers, currencies and keywords. The patterns work in both Python and Arrow."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from contextlib import suppress

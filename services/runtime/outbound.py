@@ -3,8 +3,6 @@
 Requests cannot reach private networks, and a slow or misbehaving endpoint cannot tie up the server.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ipaddress
 import re
@@ -50,7 +48,7 @@ async def find_private_address(host: str) -> str:
     """Return a private address that a host resolves to, or an empty string if there is none or the lookup fails."""
     try:
         address_infos = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return ""
 
     addresses = (str(target[0]) for *_, target in address_infos)
@@ -157,5 +155,5 @@ def parse_retry_after(retry_after: str) -> float:
 
     try:
         return max(parsedate_to_datetime(retry_after).timestamp() - time.time(), 0.0)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return 0.0

@@ -1,7 +1,5 @@
 """Report the progress of long-running operations, as a progress bar or as log messages."""
 
-from __future__ import annotations
-
 import logging
 import sys
 from collections.abc import Iterator

@@ -1,13 +1,8 @@
 """Split long computations into short steps, so that the event loop can serve requests in between."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterable
 from time import thread_time
-from typing import TypeVar
-
-T = TypeVar("T")
 
 # The length of a pause, as a multiple of the preceding step's duration. Yielding just once is not enough: a request
 # needs many event loop iterations, and would have to wait for another step in each of them.
@@ -29,7 +24,7 @@ class Steps:
         await asyncio.sleep(took_s * self._pause_per_work)
         self._began_s = thread_time()
 
-    async def slices(self, items: Iterable[T], size: int) -> AsyncIterator[list[T]]:
+    async def slices[T](self, items: Iterable[T], size: int) -> AsyncIterator[list[T]]:
         """Yield a snapshot of the items in slices, pausing between them. Later slices may contain stale items."""
         pending = list(items)
         for start in range(0, len(pending), size):

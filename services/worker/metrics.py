@@ -1,7 +1,5 @@
 """The worker's operational Prometheus metrics, collected at scrape time. For measures, see ``services.metrics``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from time import time

@@ -1,7 +1,5 @@
 """The RPCs that the office serves, and how a worker process reaches their handlers."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from dataclasses import dataclass
 from typing import Any, NoReturn, Protocol

@@ -1,7 +1,5 @@
 """Finish a restore in the server: repeat the revocations missing from the backup, and notice when a copy goes live."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """No test reads the date or the hour. Markets start at a fixed time, from which tests derive their own."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The documentation of the contract is complete."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Each package imports only libraries that its installation brings."""
 
-from __future__ import annotations
-
 import ast
 import re
 import sys
@@ -9,6 +7,7 @@ import tomllib
 from collections.abc import Iterator
 
 import pytest
+from packaging.requirements import Requirement
 
 from tests.support.sources import PACKAGES, ROOT, declared, distribution, distributions, sources
 
@@ -53,7 +52,10 @@ def test_the_lock_that_make_setup_installs_holds_every_declared_library() -> Non
 def test_the_client_has_the_version_and_the_build_tools_of_the_server() -> None:
     client = tomllib.loads((ROOT / "gig/client/pyproject.toml").read_text("utf-8"))
     assert client["project"]["version"] == PROJECT["project"]["version"]
-    assert client["build-system"] == PROJECT["build-system"]
+    # The client also builds on a later Python than the server's.
+    tools = [Requirement(text) for text in client["build-system"]["requires"]]
+    applicable = [f"{tool.name}{tool.specifier}" for tool in tools if not tool.marker or tool.marker.evaluate()]
+    assert applicable == [str(Requirement(text)) for text in PROJECT["build-system"]["requires"]]
 
 
 @pytest.mark.parametrize("package", PACKAGES)

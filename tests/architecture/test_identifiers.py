@@ -1,7 +1,5 @@
 """No code joins identifiers with a separator that ids may contain, or splits them at one."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """A market's state is read through dispatcher.market.queries, and changed by events only."""
 
-from __future__ import annotations
-
 import ast
 
 import pytest

@@ -1,7 +1,5 @@
 """Regular expressions match whole texts: in Python `$` accepts a trailing newline, and `match` reads only a prefix."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 

@@ -1,10 +1,9 @@
 """The public names stay as they are, and documentation and examples use no others."""
 
-from __future__ import annotations
-
 import inspect
 import re
 import tomllib
+from annotationlib import Format
 from collections.abc import Iterator
 from dataclasses import fields, is_dataclass
 from pathlib import Path
@@ -23,7 +22,10 @@ def parameters_of(value: Any) -> str:
     """Return the parameters of a function with their defaults, and without types; nothing for other values."""
     if not inspect.isfunction(value):
         return ""
-    parameters = [one.replace(annotation=one.empty) for one in inspect.signature(value).parameters.values()]
+    parameters = [
+        one.replace(annotation=one.empty)
+        for one in inspect.signature(value, annotation_format=Format.STRING).parameters.values()
+    ]
     return str(inspect.Signature([one for one in parameters if one.name != "self"]))
 
 

@@ -1,7 +1,5 @@
 """The page about rights names only calls and tests that exist."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """If a new event, command, filter, method or error lacks an entry in a table, the import fails and names it."""
 
-from __future__ import annotations
-
 import importlib
 import importlib.util
 import re

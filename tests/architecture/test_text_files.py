@@ -1,7 +1,5 @@
 """Text files are read as UTF-8 with or without a byte order mark, which some editors write."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Type checkers of programs that import a package use its types."""
 
-from __future__ import annotations
-
 from importlib.util import find_spec
 from pathlib import Path
 

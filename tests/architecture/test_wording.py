@@ -1,7 +1,5 @@
 """Pages branch on reasons and enums, so that rewording or translating a message cannot change what they do."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """A server in this process whose clock, rounds and network the tests control, and clients of it."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

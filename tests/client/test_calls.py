@@ -1,7 +1,5 @@
 """Calls of all clients: errors, repeated calls, tokens and streams that continue."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 

@@ -1,7 +1,5 @@
 """A courier's client: offers and jobs, lost connections, work without a connection, and restarts of the app."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Operators get a forecast. Couriers get advice."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """The outbox of a courier's app: bounded, in order, and complete after each restart."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Over real gRPC: a driver reserves a ride for tomorrow. If the driver does not confirm it, somebody else comes."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from datetime import UTC, datetime, timedelta
 

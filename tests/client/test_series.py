@@ -1,7 +1,5 @@
 """A client orders jobs that repeat, and the market places each of them in time."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 from io import BytesIO

@@ -1,8 +1,7 @@
 """Each parameter for a time refuses a datetime without a time zone, before anything is sent."""
 
-from __future__ import annotations
-
 import inspect
+from annotationlib import Format, get_annotations
 from collections.abc import Callable
 from datetime import UTC, datetime
 from functools import partial
@@ -26,7 +25,7 @@ FUNCTIONS = [
 TIMES = [
     pytest.param(owner, function, name, id=f"{function.__qualname__}-{name}")
     for owner, function in FUNCTIONS
-    for name, annotation in function.__annotations__.items()
+    for name, annotation in get_annotations(function, format=Format.STRING).items()
     if "datetime" in annotation and name != "return"
 ]
 # A value for each other required parameter, by a word in its type.
@@ -39,7 +38,7 @@ async def test_a_time_without_a_zone_is_refused_by_name(owner: Any, function: Ca
         function = partial(function, owner(absent_server(), "somebody", "token"))
     arguments = {
         one.name: next((sample for word, sample in SAMPLES.items() if word in one.annotation), None)
-        for one in inspect.signature(function).parameters.values()
+        for one in inspect.signature(function, annotation_format=Format.STRING).parameters.values()
         if one.default is one.empty and one.kind is one.POSITIONAL_OR_KEYWORD
     }
     with pytest.raises(InvalidRequest, match=f"^{name}: has no time zone"):

@@ -1,7 +1,5 @@
 """Read the Kubernetes manifests of deploy/kubernetes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The Alertmanager setting and the example configuration."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re

@@ -1,7 +1,5 @@
 """The container image gets the locked packages and the sources of all its own."""
 
-from __future__ import annotations
-
 import re
 from fnmatch import fnmatchcase
 from pathlib import Path

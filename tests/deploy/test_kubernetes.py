@@ -1,7 +1,5 @@
 """The Kubernetes manifests are valid, and agree with the commands that they start."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The examples in the API reference complete a ride, and the server responds as they say."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

@@ -1,7 +1,5 @@
 """The call that CONTRIBUTING.md shows is a real one."""
 
-from __future__ import annotations
-
 import re
 
 from tests.support.sources import ROOT

@@ -1,7 +1,5 @@
 """The reference lists every error reason that the server can return."""
 
-from __future__ import annotations
-
 import pytest
 
 from docs.site.errors import find_reasons, render_page, scan_module

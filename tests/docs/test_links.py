@@ -1,7 +1,5 @@
 """The check of the documentation finds broken links and missing source files."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

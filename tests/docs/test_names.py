@@ -1,7 +1,5 @@
 """Every command, option, method and key of the policy that a page names exists."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The generated reference contains every method, field, setting and command."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import cache

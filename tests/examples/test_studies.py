@@ -1,7 +1,5 @@
 """Studies run, their arithmetic is right, and their pages show the recorded results."""
 
-from __future__ import annotations
-
 from functools import partial
 from importlib.util import find_spec
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A column contains the given numbers, or an error names the row that does not fit."""
 
-from __future__ import annotations
-
 import math
 from itertools import accumulate
 from typing import Any

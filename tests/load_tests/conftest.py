@@ -1,7 +1,5 @@
 """Fixtures: a small generated day, and the log of its replay with realistic behaviour."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

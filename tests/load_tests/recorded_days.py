@@ -1,7 +1,5 @@
 """Instances for tests: the busiest part of a recorded day, and a generated Cargo instance."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -5,8 +5,6 @@ After a change that is meant to alter decisions, record them again, and explain 
     .venv/bin/python -m tests.load_tests.recorded_decisions
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Promises that every file reader keeps."""
 
-from __future__ import annotations
-
 import codecs
 from pathlib import Path
 from tempfile import mkdtemp

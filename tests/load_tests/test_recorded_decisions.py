@@ -1,7 +1,5 @@
 """The dispatcher makes the same decisions as when they were recorded."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Read the candidates and the removed couriers of one job in a round."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from matching.edges.graph import Candidates

@@ -1,7 +1,5 @@
 """A job and an eligible courier next to its pickup. Tests change one property at a time."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Random matching problems."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Compare the routes of rounds with those that a brute-force search finds."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import numpy as np

@@ -1,7 +1,5 @@
 """A round counts its work, so its result does not depend on the clock. Only a safety stop reads the clock."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import count
 

@@ -1,7 +1,5 @@
 """For a few stops all orders are tried. In longer plans, new stops are inserted at every place."""
 
-from __future__ import annotations
-
 from itertools import accumulate, pairwise, permutations
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Scores that are updated rating by rating equal scores that are computed from all ratings."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """A start warns about flags that only a new market reads."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

@@ -1,7 +1,5 @@
 """Read people's accounts, and write the requests that settle them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from dispatcher.ledger.accounts import PERSON_PAYS, PLATFORM_PAYS

@@ -1,7 +1,5 @@
 """Amounts as people read them, back to numbers."""
 
-from __future__ import annotations
-
 import re
 
 # An odd number above 2^53, which a double cannot hold.

@@ -1,7 +1,5 @@
 """A toy platform for the audit's tests. It shares no code with the market or the practice plugins."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import numpy as np

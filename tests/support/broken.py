@@ -1,7 +1,5 @@
 """A real market on a real PostgreSQL, whose code fails for chosen jobs, couriers, cells, zones and events."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, asynccontextmanager, contextmanager

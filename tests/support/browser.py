@@ -1,7 +1,5 @@
 """A real browser for tests of pages."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import AsyncIterator

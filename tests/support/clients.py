@@ -1,10 +1,8 @@
 """Clients of a market in the process of a test, and their events."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
-from typing import Any, TypeVar
+from typing import Any
 
 from gig.client import (
     AsyncCourierClient,
@@ -42,11 +40,10 @@ def courier_client(market: HandMarket, wire: Wire, **settings: object) -> AsyncC
     return AsyncCourierClient(Server(wire.target), "bo", token, clock=lambda: market.clock.now() / 1e6, **settings)
 
 
-T = TypeVar("T")
 LIMIT_S = 30.0
 
 
-async def next_of(events: AsyncGenerator[Any, None], kind: type[T], **fields: object) -> T:
+async def next_of[T](events: AsyncGenerator[Any], kind: type[T], **fields: object) -> T:
     """Return the next event of this class whose fields have these values."""
     async with asyncio.timeout(LIMIT_S):
         async for event in events:

@@ -1,7 +1,5 @@
 """A served market that keeps accounts, for the tests of months."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any

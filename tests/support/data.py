@@ -1,7 +1,5 @@
 """Find input files: made-up ones in the repository, and real data outside it."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Small generated days, and the logs of their replays. A conftest.py imports the fixtures that its tests need."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A worker whose answers say what arrived, and the other ends of its calls."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
 from typing import Any
@@ -31,7 +29,7 @@ class Echo:
             raise RuntimeError("a secret")
         return f"{call.caller.person_id} asks for {call.request.job_id}".encode()
 
-    async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
+    async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes]:
         try:
             for number in range(int(call.request.job_id)):
                 self.sent = number + 1

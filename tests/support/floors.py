@@ -1,7 +1,5 @@
 """Pay floors for tests."""
 
-from __future__ import annotations
-
 from dispatcher.pricing import floors
 from gig.v1 import pb
 from tests.support.policies import steady_policy

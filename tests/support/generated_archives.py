@@ -1,7 +1,5 @@
 """Synthetic archives in Uber's layouts. Their files agree with each other."""
 
-from __future__ import annotations
-
 import csv
 import io
 import random

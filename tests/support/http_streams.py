@@ -1,7 +1,5 @@
 """Call methods that stream their responses, over HTTP and in JSON as the pages do."""
 
-from __future__ import annotations
-
 import json
 import struct
 from collections.abc import Mapping

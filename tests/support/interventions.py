@@ -1,7 +1,5 @@
 """Intervene in one job or courier through OperationsService."""
 
-from __future__ import annotations
-
 from typing import Any
 from uuid import uuid4
 

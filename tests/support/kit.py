@@ -1,7 +1,5 @@
 """Helpers that create a market and run jobs on it in a few lines."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Logs for tests: that of a busy market, which a process simulates only once, and the check of a log."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import cache
 from unittest import mock

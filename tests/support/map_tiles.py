@@ -1,7 +1,5 @@
 """A PMTiles file of a small place around 50° N 8° E, in the schemas that the live page can draw."""
 
-from __future__ import annotations
-
 import gzip
 from pathlib import Path
 from typing import Any

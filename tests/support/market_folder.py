@@ -1,7 +1,5 @@
 """A folder from `gig init`, and its server, as an operator runs them."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import shutil

@@ -1,7 +1,5 @@
 """A policy for markets whose clock runs many times as fast as the wall clock, so that a slow machine keeps up."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.support.policies import STEADY_TRAVEL

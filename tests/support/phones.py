@@ -1,7 +1,5 @@
 """A market that checks money against the positions of Bo's phone, as a server does."""
 
-from __future__ import annotations
-
 from math import ceil
 
 import numpy as np

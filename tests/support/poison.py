@@ -1,7 +1,5 @@
 """A short log with many kinds of events, for tests that damage it or compare its copies."""
 
-from __future__ import annotations
-
 from dispatcher.core.commands import Command
 from gig.v1 import pb
 from tests.support.kit import MarketHarness

@@ -1,7 +1,5 @@
 """The shared test policy: a preset with a travel model whose times and prices are easy to calculate by hand."""
 
-from __future__ import annotations
-
 from functools import cache
 
 from dispatcher import policy

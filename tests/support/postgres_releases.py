@@ -1,7 +1,5 @@
 """Small stand-ins for releases of PostgreSQL, whose programs only report their version."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 

@@ -1,7 +1,5 @@
 """Recorded work at flat prices, so that previews can be calculated by hand."""
 
-from __future__ import annotations
-
 from itertools import count
 
 import asyncpg

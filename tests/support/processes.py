@@ -1,7 +1,5 @@
 """Look at a server's child processes, metrics and output, and let a replica of its database fall behind."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import urllib.request

@@ -1,7 +1,5 @@
 """A small identity provider in this process, whose keys and responses a test can change."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -54,7 +52,7 @@ class FakeProvider:
         now_s = int(time.time())
         claims = {"iss": self.issuer, "aud": AUDIENCE, "sub": "ann", "role": "operator", "iat": now_s}
         claims = {name: value for name, value in (claims | {"exp": now_s + 600} | changed).items() if value is not None}
-        return jwt.encode(claims, private_key(algorithm), algorithm, headers={"kid": kid or algorithm})
+        return jwt.encode(claims, jwt.Key.load(private_key(algorithm), algorithm), headers={"kid": kid or algorithm})
 
     async def respond(self, request: web.Request) -> web.Response:
         if self.is_down:

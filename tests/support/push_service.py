@@ -3,8 +3,6 @@
 The server under test needs ``--allow-private-endpoints``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import secrets
@@ -83,7 +81,7 @@ class PushService:
         token, key = request.headers["Authorization"].removeprefix("vapid t=").split(",k=")
         assert base64url_decode(key) == self.server_key
         signer = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), self.server_key)
-        jwt.decode(token, signer, ["ES256"], {"require": ["exp", "sub"]}, audience=self.origin)
+        jwt.decode(token, jwt.Key.load(signer, "ES256"), options={"require": ["exp", "sub"]}, audience=self.origin)
         coding = request.headers["Content-Encoding"]
         content = http_ece.decrypt(body, private_key=self._key, auth_secret=self._auth, version=coding)
         return Push(json.loads(content), int(request.headers["TTL"]))

@@ -1,7 +1,5 @@
 """Call methods by their descriptors, many at a time: each refusal includes a pause."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Assert an error's stable reason instead of its English message."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """An HTTP endpoint for webhooks that checks signatures and fails as a test needs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Record the inputs of a live market (commands, positions, solver results, times), and replay them offline."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Tokens for tests: each call of a stub has the token of the person whom it is about, as in an app."""
 
-from __future__ import annotations
-
 import time
 from functools import cache
 from pathlib import Path

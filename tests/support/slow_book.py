@@ -1,7 +1,5 @@
 """A plain book of ratings that computes every score from all ratings, as an oracle."""
 
-from __future__ import annotations
-
 from ratings.book import ScoreRules
 
 

@@ -1,7 +1,5 @@
 """Steps that several modules share: serve and rate a job, and read a person's decisions and data."""
 
-from __future__ import annotations
-
 import io
 import json
 import zipfile

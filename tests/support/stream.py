@@ -1,7 +1,5 @@
 """A courier's stream for tests."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Any

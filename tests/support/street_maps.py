@@ -1,7 +1,5 @@
 """Small OpenStreetMap files for tests. A node is a row and a column of a grid whose blocks are 200 m long."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from itertools import count

@@ -3,8 +3,6 @@
 Tokens, invitations, webhooks and backups follow the system clock, as they do in production.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from dispatcher.core.times import to_unix_us

@@ -1,7 +1,5 @@
 """Find programs that some tests need. If one is missing, the test is skipped, or fails if GIG_TOOLS_REQUIRED is set."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from typing import NoReturn
@@ -14,7 +12,7 @@ def require_program(program: str) -> str:
     # Debian installs some in /usr/sbin, which is not on the path of every user.
     found = shutil.which(program) or shutil.which(program, path="/usr/sbin")
     if found is None:
-        skip_or_fail(f"{program} is not installed (Debian: apt-get install prometheus chromium pgbouncer nginx)")
+        skip_or_fail(f"{program} is not installed: see CONTRIBUTING.md")
     return found
 
 

@@ -1,7 +1,5 @@
 """Compare a sentence with its translation."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """Small files of trips in the formats that cities publish."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 In production it only gets the spare time of one core, and tests that run in parallel leave none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from importlib import import_module
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A server that responds with what Valhalla 3.9.1 responded to the same requests, with numbers of the test's choice."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

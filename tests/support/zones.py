@@ -1,7 +1,5 @@
 """GeoJSON documents of zones."""
 
-from __future__ import annotations
-
 import json
 
 import numpy as np

@@ -3,8 +3,6 @@
 For a longer search, set FUZZ_BATCHES and FUZZ_SEED, and pass ``--timeout 0``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

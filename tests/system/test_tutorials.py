@@ -1,7 +1,5 @@
 """Every command and program in the documentation works."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

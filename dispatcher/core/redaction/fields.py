@@ -3,8 +3,6 @@
 Erasure, retention and the event log's Merkle tree all rely on this one table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import Flag, auto

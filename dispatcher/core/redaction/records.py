@@ -1,7 +1,5 @@
 """Recursively redact a person's data from any protobuf record."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import cache
 
@@ -11,7 +9,7 @@ from google.protobuf.message import Message
 from dispatcher.core.events import DERIVED, EVENT_KINDS, UNNAMED, build_path_reader
 from dispatcher.core.exhaustive import require_exhaustive
 from dispatcher.core.ids import SEPARATOR, hash_erased_call
-from dispatcher.core.messages import Record, get_descriptor, iter_submessages, walk_fields
+from dispatcher.core.messages import get_descriptor, iter_submessages, walk_fields
 from dispatcher.core.redaction.fields import remove_texts
 from dispatcher.core.redaction.people import PERSON_ID_FIELDS, Erased
 from gig.v1 import pb
@@ -103,7 +101,7 @@ OPENING_OPERATOR = "opening"
 LAST_OPENING_SEQUENCE = 3
 
 
-def redact_record(record: Record, erased: Erased) -> Record:
+def redact_record[Record: Message](record: Record, erased: Erased) -> Record:
     """Redact a person's data from a record in place, and return the record."""
     if isinstance(record, pb.Event):
         _redact_request(record, erased)

@@ -1,7 +1,5 @@
 """Validate protobuf messages before they are processed. Each violation has a field path and an error message."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from google.protobuf.message import Message

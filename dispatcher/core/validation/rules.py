@@ -1,7 +1,5 @@
 """Enforce the schema's buf.validate rules, and describe the rules and their violations in plain English."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from functools import cache

@@ -3,8 +3,6 @@
 Each message type has its own checker, which visits only the fields that are set.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import cache, partial
 from math import isfinite

@@ -1,7 +1,5 @@
 """Convert events into timeline entries that say what happened, why, and who did it."""
 
-from __future__ import annotations
-
 from dispatcher.core.events import BODIES
 from dispatcher.core.exhaustive import get_enum_numbers, require_exhaustive, require_known_keys
 from dispatcher.core.times import STEPS, event_occurred_us, timestamp

@@ -1,7 +1,5 @@
 """Timeline descriptions for job, offer and payment events."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 
@@ -433,7 +431,7 @@ def describe_reports(stop_reports: Iterable[pb.StopReport], narrator: Narrator) 
             amount = narrator.format_money(report.expense.minor_units)
             texts.append(
                 narrator.gettext(
-                    "{courier} added an expense: {kind}.", courier=report.courier_id, kind=f"{kind}, {amount}"
+                    "{courier} added an expense: {kind}.", courier=report.courier_id, kind=", ".join((kind, amount))
                 )
             )
         if report.step:

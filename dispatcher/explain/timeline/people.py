@@ -1,7 +1,5 @@
 """Timeline descriptions for rating, review, account and shift events."""
 
-from __future__ import annotations
-
 from dispatcher.core.roles import Role
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.sentences import explain_exclusion, join_sentences

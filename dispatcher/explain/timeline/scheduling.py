@@ -1,7 +1,5 @@
 """Timeline descriptions for events about reservations and recurring jobs."""
 
-from __future__ import annotations
-
 from dispatcher.core.exhaustive import get_enum_numbers, require_exhaustive
 from dispatcher.core.formatting import format_duration
 from dispatcher.core.times import duration_us

@@ -1,7 +1,5 @@
 """Extract the searchable parts of an event: the jobs and people involved, and any user-written text."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -5,8 +5,6 @@ compensate, the difference is added to the courier's next position in the same s
 no longer be reproduced exactly, which ``ExplainNoOffer`` points out in its response.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial

@@ -5,13 +5,13 @@ whether a pseudonym matches an ID. However, positions and times are preserved, s
 their movements.
 """
 
-from __future__ import annotations
-
 import hashlib
+
+from google.protobuf.message import Message
 
 from dispatcher.core import reasons
 from dispatcher.core.ids import SEPARATOR
-from dispatcher.core.messages import Record, iter_submessages
+from dispatcher.core.messages import iter_submessages
 from dispatcher.core.redaction.people import FREE_TEXT_FIELDS, PERSON_ID_FIELDS
 from dispatcher.languages.reasons import write_sentence
 from gig.v1 import pb
@@ -46,7 +46,7 @@ class Pseudonyms:
         digest = hashlib.blake2b(person_id.encode(), key=self._key, digest_size=DIGEST_BYTES)
         return f"p-{digest.hexdigest()}"
 
-    def rewrite(self, record: Record) -> Record:
+    def rewrite[Record: Message](self, record: Record) -> Record:
         """Pseudonymise a record in place, and return it."""
         if isinstance(record, pb.Profile):
             record.ClearField("place")  # it may be the person's home

@@ -1,7 +1,5 @@
 """Enforce data retention by coarsening, and later removing, old positions in the event log and its projections."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

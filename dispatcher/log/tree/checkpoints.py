@@ -1,7 +1,5 @@
 """Ed25519 signatures for log checkpoints (c2sp.org/tlog-checkpoint) and other notes (c2sp.org/signed-note)."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode, b64encode
 from contextlib import suppress

@@ -4,8 +4,6 @@ The leaf for an existing event must never change, because that would invalidate 
 format is described under "A tamper-evident event log" in docs/design/decisions.md.
 """
 
-from __future__ import annotations
-
 import hmac
 import json
 import struct

@@ -4,8 +4,6 @@ A subtree is represented as a range of leaf indexes. A path lists, from the bott
 a proof.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import reduce
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """Verify a worker's pay receipt offline, without access to the server or the event log."""
 
-from __future__ import annotations
-
 import json
 import struct
 from base64 import b64encode

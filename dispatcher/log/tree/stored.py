@@ -1,7 +1,5 @@
 """Store the Merkle tree in PostgreSQL and fetch hashes for proofs. An event is "sealed" once its hash is stored."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from dispatcher.core.errors import DamagedLog

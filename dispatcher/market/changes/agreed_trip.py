@@ -1,7 +1,5 @@
 """Keep what was agreed for a job when it leaves its ordered route, and set its prices from that and its stops."""
 
-from __future__ import annotations
-
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.market.job_model.promises import build_trip

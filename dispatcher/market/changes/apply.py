@@ -1,7 +1,5 @@
 """Update the market state when a job change is quoted, accepted, answered or carried out."""
 
-from __future__ import annotations
-
 from dispatcher.core.events import event_body
 from dispatcher.core.times import timestamp_us
 from dispatcher.market.job_model import lifecycle

@@ -1,7 +1,5 @@
 """Quote and accept changes to an existing job. If a client's change affects the courier, they are asked to agree."""
 
-from __future__ import annotations
-
 from math import ceil
 
 from dispatcher.core import commands

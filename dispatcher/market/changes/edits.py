@@ -1,7 +1,5 @@
 """Merge a change request into a job's stops and attributes, preserving omitted fields and one-time codes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Literal

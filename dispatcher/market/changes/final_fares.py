@@ -3,8 +3,6 @@
 Neither change needs confirmation, because the rider is in the car. The rider can contest it afterwards.
 """
 
-from __future__ import annotations
-
 from dispatcher.core.commands import PositionUpdate
 from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.messages import clear_fields, copy_message
@@ -45,7 +43,7 @@ def reprice_ride(state: MarketState, request: pb.RepriceRideRequest, context: Co
     has_meter = request.HasField("meter_minor_units")
     try:
         job = get_picked_up_job(state, request.job_id, request.courier_id, "its final fare")
-    except (NotFound, NotYours, WrongState):
+    except NotFound, NotYours, WrongState:
         job = get_job_or_past(state, request.job_id, context.past)
         work = find_courier_work(state, job, request.courier_id)
         if work is None or job.job_id in state.couriers[request.courier_id].job_ids:

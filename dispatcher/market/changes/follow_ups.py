@@ -3,8 +3,6 @@
 The failed stop is left unchanged. The new stops are priced by the tariff, and do not need confirmation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

@@ -3,8 +3,6 @@
 ``edit_job`` is the entry point for requested changes, and ``reroute`` for follow-ups and call-offs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from math import ceil, inf, isfinite

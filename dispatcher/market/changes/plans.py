@@ -1,7 +1,5 @@
 """Replan a courier's stops after a job changes, and report any promised times that could no longer be met."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Apply courier events to the market state: shifts, pay periods, destinations, lost contact and zone queues."""
 
-from __future__ import annotations
-
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, duration_us, occurred_time, occurred_us, tap_us, timestamp_us
 from dispatcher.market.job_model.stops import open_stops

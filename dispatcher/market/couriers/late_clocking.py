@@ -4,8 +4,6 @@ A tap that reduces paid time is backdated to when it happened, but no earlier th
 that increases paid time takes effect on arrival, and the difference is recorded as a claim for an operator to review.
 """
 
-from __future__ import annotations
-
 from dispatcher.core.times import DAY_US, SECOND, duration, tap_us, timestamp, timestamp_us
 from dispatcher.ledger import wages
 from dispatcher.market.payments.wages import price_shift

@@ -4,8 +4,6 @@ The loss of contact is recorded, and a ride is ended after a timeout. A delivery
 out where the goods are.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

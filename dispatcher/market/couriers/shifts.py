@@ -1,7 +1,5 @@
 """Start and end shifts. A courier who ends a shift with goods on board keeps those jobs for their next shift."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from dispatcher.core.errors import WrongState

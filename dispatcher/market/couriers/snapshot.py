@@ -1,7 +1,5 @@
 """Save and restore each courier's running totals for the current shift and pay period."""
 
-from __future__ import annotations
-
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import duration, duration_us, timestamp, timestamp_us
 from dispatcher.market.job_model.stops import to_point

@@ -1,7 +1,5 @@
 """Apply events to the market state in order. Once an event is in the log, it is never rejected."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from operator import attrgetter, itemgetter
 from typing import Any

@@ -5,8 +5,6 @@ trigger account standing rules, announced policy changes, document expiry remind
 hidden ratings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from dispatcher.core import commands

@@ -1,7 +1,5 @@
 """Pseudonymise an erased person in the in-memory state, with the same result as replaying the redacted log."""
 
-from __future__ import annotations
-
 from dispatcher.core.redaction import Erased, redact_record
 from dispatcher.market.state.feature import TouchedRecords, rename_key_in_order, select_records
 from dispatcher.market.state.market import MarketState

@@ -3,8 +3,6 @@
 This module covers jobs, couriers, the policy and zones. Other features serialise their own state.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from dispatcher.core.messages import copy_message, copy_messages

@@ -1,7 +1,5 @@
 """Suggest where an idle courier is likely to get a job soonest. The advice has no effect on any other decision."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import numpy as np

@@ -6,8 +6,6 @@ modelled as a Poisson rate with a gamma prior, so it stays close to 1 when data 
 across places.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime, tzinfo
 from functools import lru_cache
@@ -121,7 +119,8 @@ def _fit_week(jobs: Floats, coverage: Floats, slots: Ints) -> Floats:
 
     # Scale the week to the current demand level.
     weights = _compute_weights(LEVEL_HALF_LIFE_HOURS)
-    return week * (weights @ jobs + PRIOR_JOBS) / (weights @ (coverage * week[slots]) + PRIOR_JOBS)
+    scaled: Floats = week * (weights @ jobs + PRIOR_JOBS) / (weights @ (coverage * week[slots]) + PRIOR_JOBS)
+    return scaled
 
 
 def _add_neighbours(week: Floats) -> Floats:

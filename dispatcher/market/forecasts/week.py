@@ -1,7 +1,5 @@
 """Forecast the coming week's jobs for a market and its areas, and the couriers needed to meet a service level."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 from dispatcher.core.errors import NotFound

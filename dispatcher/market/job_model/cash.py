@@ -3,8 +3,6 @@
 Amounts are in minor units.
 """
 
-from __future__ import annotations
-
 from dispatcher.core import money
 from dispatcher.core.errors import InvalidField
 from dispatcher.ledger.accounts import CASH_FARE, CASH_ON_DELIVERY, CLIENT_CASH, COURIER_CASH

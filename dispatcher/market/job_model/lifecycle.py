@@ -1,7 +1,5 @@
 """The job state machine, defined as a transition table, and helpers for requeueing a job."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 

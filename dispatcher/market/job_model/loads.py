@@ -1,7 +1,5 @@
 """Calculate the vehicle load between a job's stops, and each courier's part of the job after a handover."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import reduce
 from itertools import accumulate

@@ -4,8 +4,6 @@ A job keeps all its stops in one list, whereas a JobSpec has dedicated fields fo
 ``pickup`` and ``dropoff_after``.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from dispatcher.core.messages import clear_fields, copy_message

@@ -1,7 +1,5 @@
 """Calculate a job's pickup and drop-off deadlines from the client's time windows and the promised arrival time."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from dispatcher.core.times import HOUR_US, LATEST_US, SECOND, round_us, timestamp_us

@@ -4,8 +4,6 @@ Fares, pay, offers, promises, reservations, expiry and ETAs all get these times 
 the legs and start time they pass in. ``matching.schedule`` does the same calculation for many routes at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from math import nan
 from typing import NamedTuple

@@ -4,8 +4,6 @@ Stops are never deleted, only marked as removed. A job's route consists of the s
 always includes the first and the last.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 

@@ -4,8 +4,6 @@ Each handler is named after its event and mutates the state in place. Validation
 handlers.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 

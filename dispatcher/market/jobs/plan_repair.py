@@ -3,8 +3,6 @@
 An overload can occur when a failed stop leaves goods on board, or when the courier visits stops out of order.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from dispatcher.core.commands import PositionUpdate

@@ -1,7 +1,5 @@
 """Proof of pickup and delivery: one-time codes, photos and signatures."""
 
-from __future__ import annotations
-
 from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
 from dispatcher.core.formatting import format_choice

@@ -1,7 +1,5 @@
 """Handle reports from clients and vendors about when a delivery will be ready for pickup."""
 
-from __future__ import annotations
-
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.core.formatting import format_moment
 from dispatcher.core.messages import copy_message

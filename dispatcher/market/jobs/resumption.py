@@ -4,8 +4,6 @@ If the job cannot be restored, the report is held for an operator like any other
 dispatcher.market.jobs.reports).
 """
 
-from __future__ import annotations
-
 from collections import ChainMap, OrderedDict
 from dataclasses import replace
 from typing import NamedTuple, cast

@@ -1,7 +1,5 @@
 """Apply operator interventions, policy changes and zone changes to the market state."""
 
-from __future__ import annotations
-
 from dispatcher.core.events import event_body
 from dispatcher.core.messages import copy_message
 from dispatcher.core.price_lists import read_prices

@@ -1,7 +1,5 @@
 """Handle operator commands to assign, unassign or reassign a job, retry matching, or end a courier's shift."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from copy import copy
 from dataclasses import replace

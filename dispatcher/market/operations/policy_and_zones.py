@@ -1,7 +1,5 @@
 """Handle operator commands to publish a policy, replace zones, and block or unblock client-courier pairs."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from dispatcher.core.errors import InvalidField, WrongState, ZonesInvalid

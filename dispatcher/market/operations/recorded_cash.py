@@ -1,7 +1,5 @@
 """Derive the cash at each of a job's stops, and who has it, from the job's record."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Sequence
 
 from dispatcher.core.messages import copy_message

@@ -3,8 +3,6 @@
 The result depends on the calls, not on the order in which they were reported.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from itertools import accumulate, pairwise
 

@@ -1,7 +1,5 @@
 """Decide which postings go towards a person's outstanding balance, and let operators settle those balances."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

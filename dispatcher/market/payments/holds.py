@@ -1,7 +1,5 @@
 """Put part of a payment on hold, notify the courier and open a review, then release or reject the held amount."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from dispatcher.core import commands

@@ -4,8 +4,6 @@ Command handlers call ``rebill`` after drafting the intervention and updating th
 Amounts are in minor units.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from dispatcher.core.errors import NotInMemory, WrongState

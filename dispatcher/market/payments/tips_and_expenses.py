@@ -1,7 +1,5 @@
 """Record tips and expenses, which are charged to the client and passed on to the courier in full."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from dispatcher.core import money
@@ -102,7 +100,7 @@ def add_expense(state: MarketState, request: pb.AddExpenseRequest, context: Cont
     job = get_job_or_past(state, request.job_id, context.past)
     try:
         _check_expense_time(state, job, request, context.now_us)
-    except (NotFound, NotYours, WrongState):
+    except NotFound, NotYours, WrongState:
         work = find_courier_work(state, job, request.courier_id)
         is_own_end = job.courier_id == request.courier_id and job.ended_by == lifecycle.COURIER
         if work is None or is_own_end or job.job_id in state.couriers[request.courier_id].job_ids:

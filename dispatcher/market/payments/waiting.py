@@ -1,7 +1,5 @@
 """Determine who pays for the time a courier spends waiting at a pickup."""
 
-from __future__ import annotations
-
 from dispatcher.core.times import SECOND, duration_us, timestamp_us
 from dispatcher.market.job_model.stops import FIRST, ready_us, unreported_ready_us
 from dispatcher.market.state.market import MarketState

@@ -1,7 +1,5 @@
 """Apply device, admission, profile and personal data events to the market state."""
 
-from __future__ import annotations
-
 from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import set_time, timestamp, timestamp_us

@@ -4,8 +4,6 @@ Invitations and API keys are both modelled as devices. An invitation's first tok
 has a single token that never expires. ``wall_us`` is the wall-clock time in microseconds.
 """
 
-from __future__ import annotations
-
 from dispatcher.core import commands
 from dispatcher.core.errors import NotFound, Unauthenticated, WrongState
 from dispatcher.core.ids import PSEUDONYM, parse_market_id

@@ -1,7 +1,5 @@
 """Log privileged access to personal data, and handle erasure requests."""
 
-from __future__ import annotations
-
 from dateutil.relativedelta import relativedelta
 
 from dispatcher.core import commands

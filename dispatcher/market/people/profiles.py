@@ -1,7 +1,5 @@
 """Client and courier profiles: names, phone numbers and default settings."""
 
-from __future__ import annotations
-
 from dispatcher.core.errors import InvalidField, NotAllowed
 from dispatcher.core.messages import copy_message
 from dispatcher.core.roles import Role

@@ -3,8 +3,6 @@
 A note is an event with only its body. Repeating one is harmless, because it affects only what is older than itself.
 """
 
-from __future__ import annotations
-
 from dispatcher.core import commands
 from dispatcher.core.times import timestamp, timestamp_us
 from dispatcher.market.state.devices import HASHED, hash_person

@@ -1,7 +1,5 @@
 """Query which couriers can serve a job, and how that affects its ETAs."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from dispatcher.core.errors import WrongState

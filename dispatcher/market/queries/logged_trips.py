@@ -1,7 +1,5 @@
 """Extract direct pickup-to-drop-off trips from an event log, for fitting and testing travel-time models."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 import numpy as np

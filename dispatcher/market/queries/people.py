@@ -3,8 +3,6 @@
 Each courier has a permanent number, starting from 1. Arrays of courier numbers are int64 with shape (n,).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Query a market's current policy, zones, surge, travel times and forecasts."""
 
-from __future__ import annotations
-
 from zoneinfo import ZoneInfo
 
 from dispatcher.core.times import timestamp_us

@@ -1,7 +1,5 @@
 """Apply rating and account standing events to the market state."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from dispatcher.core.times import SECOND, released_us, timestamp_us

@@ -1,7 +1,5 @@
 """Change an account's standing. Rules can put it on watch or under review, but only a human can restrict or end it."""
 
-from __future__ import annotations
-
 from dispatcher.core.exhaustive import require_exhaustive
 from dispatcher.core.times import duration_us, timestamp
 from dispatcher.languages import ENGLISH, N_, Language, quantities
@@ -22,7 +20,7 @@ def describe_standing_rule(change: pb.StandingChange, language: Language = ENGLI
     message, value_format, limit_format = _TEXTS[cause_from_proto(change.cause)]
     value = _format_number(change.value, value_format, language)
     limit = _format_number(change.threshold, limit_format, language)
-    finding = language.gettext(message, value=value, limit=limit, count=f"{change.count:.0f}")
+    finding = language.gettext(message, value=value, limit=limit, count=round(change.count))
     if change.margin:
         message = N_("{finding}, even allowing a margin of error of {margin} stars")
         finding = language.gettext(message, finding=finding, margin=_format_number(change.margin, ".2f", language))

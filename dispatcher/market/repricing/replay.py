@@ -4,8 +4,6 @@ Every assignment and timestamp stays as recorded. Only the amounts in the events
 rules, so that floors see the repriced earnings. Nothing is written to the log or the ledger.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container
 

@@ -1,7 +1,5 @@
 """Show what a change of travel model does to prices, which repricing recorded trips cannot."""
 
-from __future__ import annotations
-
 from math import ceil, degrees
 
 from dispatcher.core.times import SECOND

@@ -1,7 +1,5 @@
 """Apply reservation events to the market state."""
 
-from __future__ import annotations
-
 from dispatcher.core.times import duration_us, timestamp_us
 from dispatcher.ledger import journal
 from dispatcher.market.job_model import lifecycle

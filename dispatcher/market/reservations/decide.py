@@ -1,7 +1,5 @@
 """Handle courier commands to accept, decline, confirm or release a reservation for a scheduled job."""
 
-from __future__ import annotations
-
 from dispatcher.core.errors import NotYours, WrongState
 from dispatcher.core.formatting import format_moment
 from dispatcher.core.times import duration, set_time, timestamp_us

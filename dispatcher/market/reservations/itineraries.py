@@ -4,8 +4,6 @@ The itinerary (``run`` in the code) is only a forecast for display. Matching rou
 starts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from copy import copy
 from dataclasses import replace

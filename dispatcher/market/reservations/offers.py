@@ -1,7 +1,5 @@
 """Choose which courier is offered a scheduled job in advance, and build the offer."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from copy import copy
 from dataclasses import dataclass, replace

@@ -5,8 +5,6 @@ Once confirmed, the job is pinned to that courier until a matching round starts 
 another courier, through either a new advance offer or regular matching. Operators can also pin and unpin jobs manually.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import NamedTuple

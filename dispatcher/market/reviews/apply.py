@@ -1,7 +1,5 @@
 """Apply review events to the market state."""
 
-from __future__ import annotations
-
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import timestamp_us
 from dispatcher.ledger.journal import EXPENSE

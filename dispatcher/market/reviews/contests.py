@@ -1,7 +1,5 @@
 """Open a review when someone contests a decision or an operator wants an account examined."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from dispatcher.core import commands

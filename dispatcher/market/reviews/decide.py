@@ -1,7 +1,5 @@
 """Handle reviewer commands to claim and decide a review."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from dispatcher.core import money

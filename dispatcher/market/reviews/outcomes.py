@@ -1,7 +1,5 @@
 """Put a review's outcome into effect, and find each option's effect by rehearsing the same rule."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Apply matching round and offer events to the market state."""
 
-from __future__ import annotations
-
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import timestamp_us
 from dispatcher.market.job_model import lifecycle

@@ -1,7 +1,5 @@
 """Count how many couriers each eligibility filter excludes, and convert the counts to protobuf messages."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from dispatcher.core.exhaustive import check_same_members

@@ -1,7 +1,5 @@
 """Dispatch work to hourly couriers, either as direct assignments or as proposals for an operator to approve."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from dispatcher.core.errors import InvalidField

@@ -1,7 +1,5 @@
 """Cheaply detect rounds in which no match is possible, to avoid building and solving the full problem."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 
 import numpy as np

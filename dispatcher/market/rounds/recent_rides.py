@@ -1,7 +1,5 @@
 """Collect the recent rides that tell an idle courier how soon a nearer one is likely to come."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import chain
 

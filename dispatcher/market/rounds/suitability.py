@@ -4,8 +4,6 @@ The results depend on exact positions, plans and blocks, so only operators may s
 ``is_anyone_capable`` and the coarse estimate from ``availability``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 import numpy as np

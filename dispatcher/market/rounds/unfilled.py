@@ -1,7 +1,5 @@
 """Find matches from the solver that cannot be turned into offers, and identify the job or courier responsible."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from dispatcher.market.rounds.decide import choose_waves, get_chosen_edges, is_still_possible

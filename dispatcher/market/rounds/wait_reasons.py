@@ -1,7 +1,5 @@
 """Give each waiting job one main reason, from the counts that the last round has already made."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container, Mapping
 

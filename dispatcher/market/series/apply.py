@@ -1,7 +1,5 @@
 """Apply events for recurring jobs (series) to the market state."""
 
-from __future__ import annotations
-
 from dispatcher.core.events import event_body
 from dispatcher.core.messages import copy_message
 from dispatcher.market.state.deadlines import Due

@@ -1,7 +1,5 @@
 """Find the upcoming pickups that a courier could not make if a series were pinned to them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import islice, product

@@ -1,7 +1,5 @@
 """Create, change and end recurring jobs, skip individual dates, and place each job when it falls due."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import date, timedelta
 from itertools import takewhile

@@ -6,8 +6,6 @@ the last few days. When the rule changes, each of these is matched to a pickup u
 duplicated or lost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice, takewhile
 

@@ -1,7 +1,5 @@
 """Parse an RFC 5545 recurrence rule and expand it into pickup times."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from datetime import UTC, date, datetime, time, timedelta, tzinfo

@@ -1,7 +1,5 @@
 """Limit each client's open jobs, quotes and free cancellations, so that one client cannot crowd out the others."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from dispatcher.core.errors import ClientLimitReached

@@ -1,7 +1,5 @@
 """Track courier conduct, and determine when the policy requires a change in account standing."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from dispatcher.core.messages import parse_enum_value

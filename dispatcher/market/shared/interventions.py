@@ -1,7 +1,5 @@
 """Record an operator's manual actions along with the reasons given."""
 
-from __future__ import annotations
-
 from typing import Any, Literal, Protocol
 
 from dispatcher.core.errors import InvalidField

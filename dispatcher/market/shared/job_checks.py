@@ -1,7 +1,5 @@
 """Validate job requests against permissions, geofences, intake pauses, time windows and limits."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ If the policy does not pool rides, an operator may still give a busy driver one 
 current stops and is never pooled with them. Parcels do not count towards the limit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from dispatcher.market.job_model import lifecycle

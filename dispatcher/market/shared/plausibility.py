@@ -4,8 +4,6 @@ The checks cover the courier's distance from the stop, their speed and where the
 a flag (see dispatcher.market.payments.holds). The courier is notified of each flag and can respond with a statement.
 """
 
-from __future__ import annotations
-
 from dispatcher.core import commands
 from dispatcher.core.exhaustive import get_enum_numbers, require_exhaustive
 from dispatcher.core.formatting import format_duration

@@ -1,7 +1,5 @@
 """Decide when couriers join or leave a zone's queue, are sent to the back, regain their place or miss a turn."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Track which courier has reserved each scheduled job, and when the reservation's next step is due."""
 
-from __future__ import annotations
-
 from dispatcher.core.times import duration_us, set_time, timestamp_us
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.promises import can_wait_until_us

@@ -1,7 +1,5 @@
 """Rules for opening a review, detecting conflicts of interest and deciding how many opinions are required."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 

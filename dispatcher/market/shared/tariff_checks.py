@@ -1,7 +1,5 @@
 """Ensure that the tariffs used for new jobs refer only to zones that exist, and that each zone price can apply."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from functools import cache
 from typing import Any

@@ -1,7 +1,5 @@
 """Job and courier state updates shared by the ``apply`` modules of several features."""
 
-from __future__ import annotations
-
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, duration, duration_us, occurred_time, occurred_us, timestamp, timestamp_us
 from dispatcher.ledger.journal import sum_earnings_with_held

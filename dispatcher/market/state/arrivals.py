@@ -6,8 +6,6 @@ of recent errors (normalised conformal prediction). Open jobs are included, with
 error; otherwise a demand spike would go unnoticed until the delayed jobs had arrived.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass, field
 from math import fsum, log1p

@@ -1,7 +1,5 @@
 """Update the status of a requested job change, which is stored in the job's record."""
 
-from __future__ import annotations
-
 from gig.v1 import pb
 
 QUOTED = pb.JOB_CHANGE_STATE_QUOTED

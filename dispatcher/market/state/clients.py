@@ -1,7 +1,5 @@
 """An index of in-memory jobs by client and status, which distinguishes grace-period cancellations from others."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from enum import IntEnum, auto

@@ -1,7 +1,5 @@
 """Courier state: columnar data for matching, running totals for shifts and pay periods, and admission checks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import tzinfo
@@ -102,7 +100,7 @@ class CourierColumns:
     def _grow(self, rows: int) -> None:
         for name, kind in CourierColumns.__annotations__.items():
             shape = (rows, AMOUNTS) if name == "capacity" else (rows,)
-            column = np.zeros(shape, np.float64 if kind == "Floats" else np.int64)
+            column = np.zeros(shape, np.float64 if kind == Floats else np.int64)
             old_column = getattr(self, name, column[:0])
             column[: len(old_column)] = old_column
             setattr(self, name, column)

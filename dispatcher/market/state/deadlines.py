@@ -3,8 +3,6 @@
 The heap uses lazy deletion: each entry is checked when it falls due, and ignored if it no longer applies.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field

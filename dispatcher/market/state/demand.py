@@ -1,7 +1,5 @@
 """Anonymous demand history for forecasting: job counts by hour and place, and courier time per job."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import datetime, tzinfo
 from typing import NamedTuple

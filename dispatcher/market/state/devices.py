@@ -3,8 +3,6 @@
 Tokens expire in real time, so all times in this module are wall-clock microseconds since the Unix epoch.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Self
 

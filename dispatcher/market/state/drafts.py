@@ -1,7 +1,5 @@
 """Collect the events that a decision produces, before they are applied to the market state."""
 
-from __future__ import annotations
-
 from google.protobuf.message import Message
 
 from dispatcher.core.commands import RequestKey, compute_idempotency_key

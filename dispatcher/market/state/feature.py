@@ -1,18 +1,14 @@
 """The base class for each feature's part of the market state, and helpers to pseudonymise it after an erasure."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
-from typing import Self, TypeVar
+from typing import Self
 
 from dispatcher.core.events import BODIES, get_bodies_with, get_event_job_ids
 from dispatcher.core.exhaustive import require_known_keys
 from dispatcher.core.redaction import Erased
 from gig.v1 import pb
-
-Value = TypeVar("Value")
 
 
 class FeatureState(ABC):
@@ -108,20 +104,20 @@ class TouchedRecords:
         self.requests |= other.requests
 
 
-def select_records(records: Mapping[str, Value], ids: Collection[str]) -> dict[str, Value]:
+def select_records[Value](records: Mapping[str, Value], ids: Collection[str]) -> dict[str, Value]:
     """Return the records with the given IDs, in time proportional to the size of the smaller collection."""
     if len(ids) <= len(records):
         return {record_id: records[record_id] for record_id in ids if record_id in records}
     return {record_id: record for record_id, record in records.items() if record_id in ids}
 
 
-def rename_key(by_person: dict[str, Value], erased: Erased) -> None:
+def rename_key[Value](by_person: dict[str, Value], erased: Erased) -> None:
     """Rekey an erased person's entry by their pseudonym, which moves it to the end of the dictionary."""
     if erased.person_id in by_person:
         by_person[erased.pseudonym] = by_person.pop(erased.person_id)
 
 
-def rename_key_in_order(by_person: dict[str, Value], erased: Erased) -> None:
+def rename_key_in_order[Value](by_person: dict[str, Value], erased: Erased) -> None:
     """Rekey an erased person's entry by their pseudonym, preserving its position. This rebuilds the dictionary."""
     if erased.person_id in by_person:
         renamed = {erased.rename(name): value for name, value in by_person.items()}

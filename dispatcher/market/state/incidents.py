@@ -1,7 +1,5 @@
 """Track unresolved job incidents: interruptions, cash discrepancies, jobs handed back and no-shows."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from dataclasses import dataclass, field
 from typing import Self

@@ -1,7 +1,5 @@
 """The ETA and forecasting models that a market learns from its job history."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Self
 

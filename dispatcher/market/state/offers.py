@@ -1,7 +1,5 @@
 """Track open and recently closed offers, and the backoff after a courier declines."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from dataclasses import dataclass, field
 from typing import Self

@@ -1,7 +1,5 @@
 """Track market downtime so that couriers are not penalised for it."""
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass, field
 from typing import Self

@@ -1,7 +1,5 @@
 """A compact table of requests, which lets a large market remember a whole day of them."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from dataclasses import dataclass, field

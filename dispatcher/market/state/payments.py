@@ -1,7 +1,5 @@
 """Payment state: outstanding balances, pay adjustments and GPS evidence for jobs in progress."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from dataclasses import dataclass, field
 from typing import Self

@@ -1,7 +1,5 @@
 """Per-person settings: profiles, courier admissions, and client limits and tariffs."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Self
 

@@ -1,7 +1,5 @@
 """State carried over between matching rounds: the plan for advance bookings, and jobs not yet fully evaluated."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Self
 

@@ -1,7 +1,5 @@
 """A market's past and upcoming policies, and cached values from the current one."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Self
 

@@ -1,7 +1,5 @@
 """Quarantine jobs, couriers and deadlines that caused an error, so that the rest of the market keeps running."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Store scores, along with ratings that stay hidden until both sides have submitted theirs."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from dataclasses import dataclass, field
 from typing import Self

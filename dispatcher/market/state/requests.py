@@ -1,7 +1,5 @@
 """Track recent idempotency keys and the status of erasure requests."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from dataclasses import dataclass, field
 from typing import NamedTuple, Self

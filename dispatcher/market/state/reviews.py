@@ -1,7 +1,5 @@
 """Track the human reviews that are awaiting a decision."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Self
 

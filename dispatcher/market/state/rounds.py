@@ -1,7 +1,5 @@
 """State used by matching rounds: open jobs encoded as numeric rows, and the backoff after declined offers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple

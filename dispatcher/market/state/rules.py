@@ -8,10 +8,8 @@ A rule reads the state but never modifies it. It either adds events to the conte
 value is the ID of whatever it acted on, such as a job, and a retried request receives the same ID.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from dispatcher.core.commands import Command, Kind
 from dispatcher.market.state.drafts import Drafts
@@ -33,11 +31,10 @@ class Context(Drafts):
         self.imported_cells = command.imported_cells
 
 
-Rule = TypeVar("Rule", bound=Callable[[MarketState, Any, Context], str])
 RULES: dict[Kind, Callable[[MarketState, Any, Context], str]] = {}
 
 
-def decides(*kinds: Kind) -> Callable[[Rule], Rule]:
+def decides[Rule: Callable[[MarketState, Any, Context], str]](*kinds: Kind) -> Callable[[Rule], Rule]:
     """Return a decorator that registers a rule for the given request classes or intervention kinds."""
 
     def register(rule: Rule) -> Rule:

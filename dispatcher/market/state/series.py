@@ -1,7 +1,5 @@
 """A market's recurring jobs (series), indexed by ID and by client."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Self

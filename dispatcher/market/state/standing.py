@@ -1,7 +1,5 @@
 """Track account standing, conduct counts, blocked client-courier pairs and the pseudonyms of erased people."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import Self
 

@@ -1,7 +1,5 @@
 """Surge pricing state: the current multipliers and the nudges sent to couriers."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import Self

@@ -1,7 +1,5 @@
 """Estimate how much longer than modelled a vehicle type's legs currently take."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from dataclasses import dataclass, field
 from itertools import chain

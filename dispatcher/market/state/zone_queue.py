@@ -5,8 +5,6 @@ where they joined and who has since left ahead of them. Joining or leaving takes
 draining a queue of n couriers takes O(n log n) steps.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Apply surge and nudge events to the market state."""
 
-from __future__ import annotations
-
 from dispatcher.core.times import duration_us
 from dispatcher.market.state.market import MarketState
 from dispatcher.pricing.surge import restore_field

@@ -1,7 +1,5 @@
 """Calculate the approximate stop locations that a courier sees before accepting a job."""
 
-from __future__ import annotations
-
 from math import atan2, cos, hypot, radians, tau
 
 from dispatcher.market.state.market import MarketState

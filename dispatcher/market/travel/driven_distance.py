@@ -5,8 +5,6 @@ stores the result in ``Event.driven``. Pay floors, statements and measures read 
 logged positions.
 """
 
-from __future__ import annotations
-
 from math import dist
 
 from dispatcher.core.commands import Live

@@ -4,8 +4,6 @@ An estimate consists of a median, a prediction interval and a promised time. The
 arrive if a courier picked it up as soon as it was ready and served no other jobs on the way.
 """
 
-from __future__ import annotations
-
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.times import SECOND, set_time, timestamp_us

@@ -1,7 +1,5 @@
 """Maintain each courier's plan: the remaining stops of their accepted jobs, with ETAs."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from math import isfinite
 

@@ -8,8 +8,6 @@ Plans and ETAs multiply it by the traffic factor, which is learned per vehicle t
 determines money must use the nominal pace.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from dispatcher.market.state.market import MarketState

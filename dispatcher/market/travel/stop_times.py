@@ -3,8 +3,6 @@
 Only jobs that were actually picked up are used for training, and durations are never learned per courier.
 """
 
-from __future__ import annotations
-
 from dispatcher.core.medians import Group, Observation
 from dispatcher.core.times import SECOND, duration_us, set_time, timestamp_us
 from dispatcher.market.job_model.promises import build_trip

@@ -1,7 +1,5 @@
 """Measure a job's total distance and duration across all its stops."""
 
-from __future__ import annotations
-
 from math import ceil
 from typing import NamedTuple
 

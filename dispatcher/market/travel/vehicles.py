@@ -1,7 +1,5 @@
 """Find which of a market's vehicles can carry a job's load."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from operator import le
 

@@ -3,8 +3,6 @@
 Only usable GPS fixes count. Silence changes nothing, because the courier page sends no fixes while the phone is locked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import Enum, auto
 from math import dist, inf, isfinite

@@ -1,7 +1,5 @@
 """Add up the legs that couriers drive for their jobs, as recorded in the event log."""
 
-from __future__ import annotations
-
 from math import dist
 
 from dispatcher.measures.records.couriers import EN_ROUTE, ON_JOB, CourierRecord

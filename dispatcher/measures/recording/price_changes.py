@@ -1,7 +1,5 @@
 """Price each job under the prices before the recent changes too, so that demand and supply do not blur the effect."""
 
-from __future__ import annotations
-
 from dispatcher.core.price_lists import read_prices
 from dispatcher.ledger import journal
 from dispatcher.measures.accumulators import MIN_GROUP

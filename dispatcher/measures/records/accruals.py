@@ -1,7 +1,5 @@
 """Money that is earned but not posted yet, for a job in progress or under a pay floor. See ``recording.accruals``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import NamedTuple

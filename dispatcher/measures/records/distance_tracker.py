@@ -1,7 +1,5 @@
 """Compute how far couriers drive while waiting for jobs, using the location updates in the event log."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import Annotated

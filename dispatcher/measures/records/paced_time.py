@@ -1,7 +1,5 @@
 """Smooth out revisions to courier time for Prometheus, which cannot amend samples it has already stored."""
 
-from __future__ import annotations
-
 from math import ceil
 
 from dispatcher.measures.records.couriers import AT_PICKUP, EN_ROUTE, ON_JOB, WAITING, TimeSpent

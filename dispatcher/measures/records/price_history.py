@@ -1,7 +1,5 @@
 """The recent price changes, and the totals of the jobs that were priced after them. See ``recording.price_changes``."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import NamedTuple
 

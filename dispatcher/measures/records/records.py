@@ -1,7 +1,5 @@
 """The container for the records shared by all measures, including area lookup and scheduled reminders."""
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Iterator
 from dataclasses import dataclass, field

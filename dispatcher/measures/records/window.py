@@ -1,7 +1,5 @@
 """The time window that a measure covers."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from dispatcher.core.times import LATEST_US

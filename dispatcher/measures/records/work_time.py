@@ -1,7 +1,5 @@
 """Aggregate working time across couriers, by phase, hour of day, idle period and shift."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Build an experiment's HTML report, with charts and a comparison table for each policy."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import polars as pl

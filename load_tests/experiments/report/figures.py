@@ -1,7 +1,5 @@
 """Experiment charts, drawn in the colour-blind-safe Okabe-Ito palette."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import numpy as np

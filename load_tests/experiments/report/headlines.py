@@ -1,7 +1,5 @@
 """Format an experiment's headline results as text for terminals or HTML for notebooks."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import jinja2

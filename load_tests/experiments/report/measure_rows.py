@@ -1,7 +1,5 @@
 """Format measures as the labelled rows of a report."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from itertools import groupby
 from typing import Any

@@ -1,7 +1,5 @@
 """The `gig demo` command, which starts a server and runs a simulated city against it."""
 
-from __future__ import annotations
-
 import asyncio
 import calendar
 import json

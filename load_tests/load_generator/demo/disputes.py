@@ -1,10 +1,7 @@
 """Stage contests and reviews for the demo. Replays and load tests never generate their own."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable
-from typing import TypeVar
 
 import numpy as np
 
@@ -13,8 +10,6 @@ from gig.v1 import pb
 from load_tests.load_generator.people.people import People
 from load_tests.load_generator.people.run_context import RunContext
 from services.runtime.tasks import end_tasks, start_task
-
-T = TypeVar("T")
 
 # The share of couriers who contest a rating of one or two stars.
 CONTEST_SHARE = 0.5
@@ -105,7 +100,7 @@ class Disputes:
 
             await self._attempt(reviewer.call(decision), expected=True)
 
-    async def _attempt(self, call: Awaitable[T], *, expected: bool = False) -> T | None:
+    async def _attempt[T](self, call: Awaitable[T], *, expected: bool = False) -> T | None:
         """Return the response, or None if the request fails. The failure is counted unless it is ``expected``."""
         self.calls.add(call)
         try:

@@ -1,7 +1,5 @@
 """Terminal output for `gig demo`: links, a live market view and the final summary."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack

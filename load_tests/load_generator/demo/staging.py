@@ -3,8 +3,6 @@
 Around the cut, everything else stays the same, so that the dashboards show the cut alone.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Summarise how couriers fared during the demo, using the measure catalogue."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import tzinfo
 from typing import Any

@@ -1,7 +1,5 @@
 """Drive the car for a demo visitor who plays a courier. The visitor answers offers and reports progress by hand."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """A client-side copy of an accelerated market clock, with timeouts scaled to its speed."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Hashable, Iterable, Sequence

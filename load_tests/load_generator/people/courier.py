@@ -1,7 +1,5 @@
 """A simulated courier app that responds to offers, drives to its planned stops and sends location updates."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from dataclasses import dataclass, field

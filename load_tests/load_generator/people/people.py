@@ -1,8 +1,6 @@
 """API clients for simulated users, with retries so that they survive a server restart."""
 
-from __future__ import annotations
-
-from typing import Any, TypeVar
+from typing import Any
 
 import grpc
 
@@ -12,7 +10,6 @@ from load_tests.load_generator.people.tokens import Wallet
 
 # Reconnect quickly after a restart; by default, gRPC backs off for up to two minutes.
 RECONNECT_OPTIONS = [("grpc.max_reconnect_backoff_ms", 200), ("grpc.initial_reconnect_backoff_ms", 50)]
-C = TypeVar("C", AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient)
 
 # The timeout for a single attempt.
 ATTEMPT_TIMEOUT_S = 10.0
@@ -59,7 +56,9 @@ class People:
         """Return the API client for an operator."""
         return self._get_client(AsyncOperatorClient, Role.OPERATOR, operator_id)
 
-    def _get_client(self, kind: type[C], role: Role, name: str) -> C:
+    def _get_client[C: (AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient)](
+        self, kind: type[C], role: Role, name: str
+    ) -> C:
         client: C | None = self._clients.get((role, name))
         if client is None:
             client = kind(self._server, name, self._wallet.token(role, name))

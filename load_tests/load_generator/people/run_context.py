@@ -1,7 +1,5 @@
 """State and request metrics shared by all clients and couriers in a load test."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field

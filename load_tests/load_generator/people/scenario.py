@@ -1,7 +1,5 @@
 """A load scenario in which a city's clients and couriers use one server over gRPC."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Coroutine, Hashable, Iterator, Sequence
 from dataclasses import replace

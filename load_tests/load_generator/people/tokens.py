@@ -1,7 +1,5 @@
 """Bearer tokens for all simulated people."""
 
-from __future__ import annotations
-
 from dispatcher.core.roles import Role
 from services.calls.caller import ALL_MARKETS, bearer
 from services.edge.auth.issuing import Issuer

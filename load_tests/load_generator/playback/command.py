@@ -1,7 +1,5 @@
 """`gig load`: replay a trace against a running server and summarise latencies and errors."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Coroutine, Mapping, Sequence

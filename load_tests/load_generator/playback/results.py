@@ -1,7 +1,5 @@
 """Configure a load test's server to match a replay, and compute replay-style results from its event log."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any

@@ -4,8 +4,6 @@ Latency is measured from each request's scheduled time. This avoids coordinated 
 for a slow response and so samples mostly fast ones (Tene, "How NOT to measure latency", 2013).
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 import uuid

@@ -3,8 +3,6 @@
 Heartbeats are used to track which worker process serves each market.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import AsyncIterator, Callable, Iterable

@@ -1,7 +1,5 @@
 """Run a local PostgreSQL primary with a streaming replica, and simulate a failover between them."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Run a server, edge or cluster worker as a child process with a temporary data directory."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import json

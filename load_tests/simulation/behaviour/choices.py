@@ -1,7 +1,5 @@
 """Sample people's choices from the behaviour models using common random numbers."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from itertools import accumulate
 from math import exp, log

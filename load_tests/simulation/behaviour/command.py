@@ -1,7 +1,5 @@
 """`gig behaviour`: show the behaviour models."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import tomli_w

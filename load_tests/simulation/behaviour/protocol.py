@@ -5,8 +5,6 @@ always get the same draw, and the ``courier`` and ``request`` numbers are also s
 major currency units rather than cents. ``model`` contains the built-in model's parameters.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from math import exp, expm1

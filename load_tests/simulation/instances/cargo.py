@@ -4,8 +4,6 @@ Vehicles travel between road network nodes. The summary reports the benchmark's 
 2019).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from itertools import groupby

@@ -3,8 +3,6 @@
 The validator reads only the routes file, so it is independent of the replay.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import groupby

@@ -1,7 +1,5 @@
 """Replay a benchmark instance under its own rules, then write and validate the solution files."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Matching round and event log statistics for a benchmark instance's summary."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 

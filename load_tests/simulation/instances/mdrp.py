@@ -4,8 +4,6 @@ Couriers accept every offer and travel according to the MDRP rules. The files us
 the summary reports the metrics used in the literature.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

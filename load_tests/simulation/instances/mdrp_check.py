@@ -3,8 +3,6 @@
 This is stricter than the official evaluator, which does not check that drop-offs allow for travel and service time.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Compare an MDRP replay with the optimum and with published results for the same number of orders."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ Couriers accept every offer. The standard ``TraceReplay`` is used with the bench
 ``load_tests.traces.source.Judge``.
 """
 
-from __future__ import annotations
-
 import csv
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The validator shares no code with the simulation or the market. Unlike the offic
 also checks how many orders a courier carries.
 """
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Baseline fares and pay that simulated people expect, independent of the policy under test."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from dispatcher import policy as policies

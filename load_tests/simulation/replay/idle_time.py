@@ -3,8 +3,6 @@
 An idle courier can stay put, head back, drive to a surge area, follow advice or work for another platform.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from dataclasses import dataclass
 from typing import Protocol

@@ -3,8 +3,6 @@
 The cited sources describe the practices. The formulas and default strengths are our own.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Apply recorded contests and reviews to the decisions made during a replay."""
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import partial
 

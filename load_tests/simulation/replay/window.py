@@ -1,7 +1,5 @@
 """The measurement window: the period covered by a replay's results, which is the same for every policy and seed."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import TypedDict
 from zoneinfo import ZoneInfo

@@ -5,8 +5,6 @@ available. For each shift, the supply model also adds a reserve courier who work
 original level.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable
 from dataclasses import dataclass

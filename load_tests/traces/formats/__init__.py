@@ -1,7 +1,5 @@
 """Trace format readers, one per module, registered in FORMATS."""
 
-from __future__ import annotations
-
 from load_tests.traces.formats.cargo import CargoFormat
 from load_tests.traces.formats.chicago import CHICAGO, ChicagoFormat
 from load_tests.traces.formats.event_log import EventLogFormat

@@ -1,7 +1,5 @@
 """Read Cargo ridesharing benchmark instances as traces."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pyarrow as pa

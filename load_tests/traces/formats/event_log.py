@@ -1,7 +1,5 @@
 """Read a gig-dispatch event log as a trace."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from itertools import islice

@@ -1,7 +1,5 @@
 """Convert the jobs, couriers and actions in an event log to trace rows."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
@@ -188,7 +186,7 @@ class LoggedActions:
     def give_opinion(self, body: pb.ReviewOpinionGiven, now_us: int) -> None:
         """Add a reviewer's opinion."""
         opinion = body.opinion
-        fields = self._reviews[body.review_id] | {
+        fields: dict[str, Any] = self._reviews[body.review_id] | {
             "outcome": name_or_number(pb.ReviewOutcome, opinion.outcome),
             "level": name_or_number(pb.StandingLevel, opinion.level),
         }

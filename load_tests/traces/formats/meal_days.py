@@ -4,8 +4,6 @@ In both formats, an instance is a directory with an order table and a courier ta
 rules.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The native trace format: a directory of Parquet tables written by `gig trace convert`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import asdict

@@ -4,8 +4,6 @@
 - City addresses: Sartori and Buriol, "A study on the pickup and delivery problem with time windows" (2020).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -154,7 +152,7 @@ def _fit_speed_mps(path: Path, positions: list[tuple[float, float]], matrix: Seq
     try:
         minutes = np.array([np.array(line.split(), np.uint32) for line in matrix])
         speed_mps = round(float(metres) / 60 / int(minutes.reshape(len(positions), len(positions)).sum()), 2)
-    except (ValueError, ArithmeticError):
+    except ValueError, ArithmeticError:
         raise TraceError(f"{path}: EDGES needs {len(positions)} lines: a square matrix of whole minutes") from None
 
     if not MIN_COURIER_SPEED_MPS <= speed_mps <= MAX_COURIER_SPEED_MPS:

@@ -1,7 +1,5 @@
 """Read your own requests, and optionally stops and shifts, from CSV files that follow the trace schema."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from functools import partial
 from pathlib import Path

@@ -4,8 +4,6 @@ File names vary between archives, so files are identified by their columns. ZIP 
 guard against ZIP bombs.
 """
 
-from __future__ import annotations
-
 import csv
 import io
 import re

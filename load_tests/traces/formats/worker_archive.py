@@ -1,7 +1,5 @@
 """Read a worker's archive from Uber or Uber Eats: trips become requests, and online periods become shifts."""
 
-from __future__ import annotations
-
 import math
 import random
 from bisect import bisect_left

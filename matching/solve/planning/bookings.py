@@ -4,8 +4,6 @@ A round reoptimises the plan only if a job is missing from it, a job has become 
 plans are decomposed into subproblems, each built around a seed job.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 import numpy as np
@@ -261,7 +259,7 @@ class _Planner:
         distance_s += NEAR_S * self._random.random(distance_s.size)
         nearest = np.lexsort((distance_s, ~may_serve))[:MAX_COURIERS]
         least_busy = np.lexsort((distance_s, stop_counts, ~may_serve))[: MAX_COURIERS // 3]
-        couriers = np.array([*dict.fromkeys([nearest[0], *least_busy, *nearest])])[:MAX_COURIERS]
+        couriers: Ints = np.array([*dict.fromkeys([nearest[0], *least_busy, *nearest])])[:MAX_COURIERS]
         stops_before = np.cumsum(stop_counts[couriers]) - stop_counts[couriers]
         return np.sort(couriers[stops_before < MAX_STOPS])
 

@@ -4,8 +4,6 @@ An itinerary (``Run``) is a list of nodes in visiting order, numbered as in ``ro
 accepted stops, plus both nodes of every job planned for that courier.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import pairwise
 from typing import NamedTuple

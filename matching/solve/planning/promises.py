@@ -1,7 +1,5 @@
 """Pooling constraints for the route search: promised times and maximum ride times, as in the ``Promise`` filter."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Solve a round with the route search, offering only jobs whose courier must depart before the next round."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 import numpy as np

@@ -8,8 +8,6 @@ This module mirrors ``matching.schedule`` and ``matching.edges.costs`` in a form
 routes at once. It only guides the search: every offer is still checked by the filters and costed by those modules.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from functools import cache
 

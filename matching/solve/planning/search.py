@@ -16,8 +16,6 @@ A move is accepted only if it lowers the combined cost of the routes involved, s
 Nodes are numbered as in ``routes``: ``2 * job`` is a job's pickup, and ``node // 2`` is a node's job.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import cycle
 

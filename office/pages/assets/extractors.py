@@ -1,7 +1,5 @@
 """Extract the web UI's translatable strings from sources other than JavaScript. Used by ``make messages``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from html.parser import HTMLParser
 from typing import BinaryIO

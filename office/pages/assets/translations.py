@@ -1,7 +1,5 @@
 """Serve the web UI's translations, which are loaded by office/web/shared/language.js."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from functools import cache

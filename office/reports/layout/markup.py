@@ -1,7 +1,5 @@
 """Render a document as a self-contained HTML file that works offline and without JavaScript."""
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 All strings are plain text that has already been translated. Escaping is left to the renderer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Render a document as an A4 PDF. The output is byte-for-byte reproducible."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from functools import cache
 from io import BytesIO

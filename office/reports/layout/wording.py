@@ -1,7 +1,5 @@
 """Format numbers, durations and amounts in a document's language and currency."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 
 from dispatcher.core.money import get_currency_digits

@@ -1,7 +1,5 @@
 """Build the report for public authorities required by Article 17 of Directive (EU) 2024/2831."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from dispatcher.explain.notice import build_short_notice

@@ -1,7 +1,5 @@
 """Assemble a report from its opening warnings, main sections, notes on the underlying data and signature block."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from dispatcher.explain.guarantees import describe_guarantees

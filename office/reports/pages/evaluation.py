@@ -1,7 +1,5 @@
 """Build the evaluation of automated decisions required by Article 10 of Directive (EU) 2024/2831."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Build the notice to couriers required by Article 9 of Directive (EU) 2024/2831."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from dispatcher.core.exhaustive import get_enum_numbers, require_exhaustive

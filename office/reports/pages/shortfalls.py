@@ -1,7 +1,5 @@
 """Flag policy parameters that fall short of Directive (EU) 2024/2831 or of the policy's own pay floors."""
 
-from __future__ import annotations
-
 from dispatcher.core.times import HOUR_US, SECOND, duration_us
 from dispatcher.languages import N_
 from dispatcher.policy.defaults import REPLY_WITHIN_S

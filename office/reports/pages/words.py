@@ -1,7 +1,5 @@
 """Translation helpers for reports, and display labels for their figures."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 

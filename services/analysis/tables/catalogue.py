@@ -1,7 +1,5 @@
 """Analytics table definitions. To stay backwards compatible, never rename anything and only append new columns."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from gig.v1 import pb

@@ -1,7 +1,5 @@
 """Column and table types for the analytics export, with helpers that derive columns from protobuf fields."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 

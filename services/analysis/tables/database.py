@@ -1,7 +1,5 @@
 """Load the analytics tables into a PostgreSQL schema."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
@@ -137,7 +135,7 @@ class Target:
 async def _connect(url: str) -> asyncpg.Connection:
     try:
         return await Connector(url).connect()
-    except (ValueError, LookupError, OverflowError):  # these errors quote parts of the URL
+    except ValueError, LookupError, OverflowError:  # these errors quote parts of the URL
         raise _load_error(
             "--to: the URL is not valid: write postgresql://USER@HOST:PORT/DATABASE, and percent-encode the password"
         ) from None

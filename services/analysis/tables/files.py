@@ -1,7 +1,5 @@
 """Write each analytics table to a Parquet or CSV file, replacing people's IDs with pseudonyms."""
 
-from __future__ import annotations
-
 import hashlib
 import secrets
 import shutil
@@ -10,7 +8,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -39,7 +37,6 @@ def compute_pseudonym(secret: bytes, person_id: str) -> str:
 
 # --- Files
 
-Item = TypeVar("Item")
 # The number of rows or records written per batch.
 BATCH_SIZE = 20_000
 ARROW_TYPES = {
@@ -119,7 +116,7 @@ class TableFile:
         self._writer.close()
 
 
-class Batch(Generic[Item]):
+class Batch[Item]:
     """A buffer that writes its rows or records once it has collected BATCH_SIZE of them."""
 
     def __init__(self, write: Callable[[Sequence[Item]], None]) -> None:
@@ -153,7 +150,7 @@ class TableFiles:
         self._files = {table.name: TableFile(table, output) for table in tables}
         self._batches: list[Batch[Any]] = []
 
-    def new_record_batch(self, to_columns: Callable[[Sequence[Item]], Mapping[str, Arrays]]) -> Batch[Item]:
+    def new_record_batch[Item](self, to_columns: Callable[[Sequence[Item]], Mapping[str, Arrays]]) -> Batch[Item]:
         """Create a buffer for records. ``to_columns`` converts them to columns, keyed by table name."""
 
         def write(records: Sequence[Item]) -> None:

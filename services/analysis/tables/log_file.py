@@ -3,8 +3,6 @@
 Most of the work is replaying the events to rebuild the market's state, so that runs in a second process.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator, Sequence
 from concurrent.futures import Future

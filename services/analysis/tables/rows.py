@@ -1,7 +1,5 @@
 """Build analytics table rows from individual events and from the market's job and shift records."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from itertools import product

@@ -4,8 +4,6 @@ The server has already computed the job records and courier phases, so a second 
 reads the events. Both processes use the same database snapshot.
 """
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """`gig contract`: export the protobuf schema for clients in other languages."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

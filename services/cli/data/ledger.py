@@ -1,7 +1,5 @@
 """`gig ledger`: check that a market's ledger balances."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """`gig log`: export, show, check and audit a market's event log."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import deque

@@ -1,7 +1,5 @@
 """`gig measures`: compute a market's measures from its event log."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Detect tampering by witnessing a server's checkpoints, verifying receipts and checking both against an event log."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from dataclasses import asdict, dataclass
@@ -65,7 +63,7 @@ def read_proofs(path: Path) -> list[Proof]:
         return [_verify_proof(path, ParseDict(record, pb.Receipt(), ignore_unknown_fields=True)) for record in records]
     except ProofError as error:
         fail(f"{path} proves nothing: {error}", FAILED)
-    except (ValueError, TypeError, RecursionError, ParseError):
+    except ValueError, TypeError, RecursionError, ParseError:
         fail(f"{path} is not a checkpoint or receipt: pass the original JSON file", USAGE)
 
 

@@ -1,7 +1,5 @@
 """`gig tables`: export a market's event log as analytics tables, to files or a database."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

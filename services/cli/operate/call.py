@@ -1,7 +1,5 @@
 """`gig call`: describe any API method, or call it on a running server with a JSON request."""
 
-from __future__ import annotations
-
 import json
 import sys
 import textwrap

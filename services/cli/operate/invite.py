@@ -1,7 +1,5 @@
 """`gig invite`: create a sign-in link for a device."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 from pathlib import Path

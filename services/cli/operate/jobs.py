@@ -1,7 +1,5 @@
 """`gig job`: place, find and cancel jobs on a running server."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Shared search options and output formatting for job and courier histories and pending changes."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """`gig policy`: show, compare and publish policies."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import sys

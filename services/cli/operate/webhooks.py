@@ -1,7 +1,5 @@
 """`gig webhooks`: manage webhooks on a running server."""
 
-from __future__ import annotations
-
 import json
 from typing import Annotated
 

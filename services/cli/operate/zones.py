@@ -1,7 +1,5 @@
 """`gig zones`: validate and repair GeoJSON zone files."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`gig feed`: publish market events to NATS and print them as they arrive."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 from typing import Annotated

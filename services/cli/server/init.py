@@ -1,7 +1,5 @@
 """`gig init`: interactively set up a market directory for `gig serve`."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex
@@ -12,7 +10,7 @@ from functools import partial
 from importlib import resources
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 
 import typer
 from babel.localtime import get_localzone
@@ -40,8 +38,6 @@ from services.local.roads import prepare
 from services.office_interface import load_office
 from services.runtime.progress import progress_bar
 from services.runtime.settings import FILE, parse_map_centre
-
-T = TypeVar("T")
 
 # The prompt for each option, in the order they are asked. Each also serves as the option's help text.
 QUESTIONS = {
@@ -238,7 +234,7 @@ class Interview:
         self._options = options
         self._is_interactive = bool(missing)
 
-    def ask(self, name: str, parse: Callable[[str], T], suggestion: str | None = None, *, prompt: bool = True) -> T:
+    def ask[T](self, name: str, parse: Callable[[str], T], suggestion: str | None = None, *, prompt: bool = True) -> T:
         """Return an option's parsed value, prompting for it if necessary.
 
         Args:

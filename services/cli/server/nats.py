@@ -1,7 +1,5 @@
 """`gig nats`: install or locate the NATS server that connects cluster processes."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

@@ -1,7 +1,5 @@
 """`gig observe`: run Prometheus for a cluster, or for a server that does not run its own."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import signal

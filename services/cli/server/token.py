@@ -1,7 +1,5 @@
 """`gig token` creates development tokens, and `gig keys` creates token signing keys."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

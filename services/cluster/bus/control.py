@@ -1,7 +1,5 @@
 """Send and receive administrative commands for worker processes, as JSON over NATS."""
 
-from __future__ import annotations
-
 import json
 import logging
 import re

@@ -1,7 +1,5 @@
 """The cluster's market directory, stored in a JetStream key-value bucket that every process watches."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging
@@ -97,7 +95,7 @@ class NatsDirectory(Directory):
                 bucket = await self._open_bucket()
                 has_warned = False
                 await run_together(self._watch(), self._store(bucket))
-            except (BucketNotFoundError, NotFoundError):
+            except BucketNotFoundError, NotFoundError:
                 await asyncio.sleep(RETRY_S)  # the first worker creates it
             except Exception as error:  # keep watching, even after an unexpected error
                 if not has_warned:
@@ -112,7 +110,7 @@ class NatsDirectory(Directory):
         try:
             bucket = await self._open_bucket()
             await bucket.get(subjects.escape_market_id(market_id))
-        except (NotFoundError, InvalidKeyError):
+        except NotFoundError, InvalidKeyError:
             raise NotFound(
                 "market", market_id, f"the directory has no market {shorten_for_error(market_id)!r}"
             ) from None
@@ -121,7 +119,7 @@ class NatsDirectory(Directory):
     async def _open_bucket(self) -> KeyValue:
         try:
             return await self._jetstream.key_value(BUCKET)
-        except (BucketNotFoundError, NotFoundError):
+        except BucketNotFoundError, NotFoundError:
             if not self._may_write:
                 raise
             return await self._create_bucket()

@@ -1,7 +1,5 @@
 """Map an identity provider's token claims to a person ID and roles."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import unicodedata

@@ -1,7 +1,5 @@
 """Verify device tokens and sign-out status with the relevant market, and build links to the web UI."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import time
@@ -118,7 +116,7 @@ class Devices:
                 is_signed_out = False
             except Unauthenticated:
                 is_signed_out = True
-            except (DispatchError, FailedCall, KeyError, TimeoutError):
+            except DispatchError, FailedCall, KeyError, TimeoutError:
                 pass  # keep the cached response
 
             self._sign_out_checks[key] = is_signed_out, now_s
@@ -222,7 +220,7 @@ class Devices:
             self._keys[market_id] = response.check_key
         except KeyError:
             return False
-        except (MarketUnavailable, FailedCall):
+        except MarketUnavailable, FailedCall:
             if market_id not in self._keys:
                 raise
 

@@ -1,7 +1,5 @@
 """Issue signed tokens for development and testing. In production, tokens come from an identity provider."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import hashlib
@@ -45,10 +43,9 @@ class Issuer:
     """
 
     def __init__(self, key: PrivateKey, audience: str = AUDIENCE, name: str = "") -> None:
-        self._key = key
+        self._key = jwt.Key.load(key, "ES256" if isinstance(key, EllipticCurvePrivateKey) else "EdDSA")
         self._audience = audience
         self._name = name
-        self._algorithm = "ES256" if isinstance(key, EllipticCurvePrivateKey) else "EdDSA"
         self.jwk = _to_public_jwk(key)
 
     def token(self, role: Role, person_id: str, lifetime_s: float, markets: Sequence[str] = ()) -> str:
@@ -61,7 +58,7 @@ class Issuer:
         if self._name:
             claims["iss"] = self._name
 
-        return jwt.encode(claims, self._key, self._algorithm, headers={"kid": self.jwk["kid"]})
+        return jwt.encode(claims, self._key, headers={"kid": self.jwk["kid"]})
 
 
 def new_key(algorithm: str = "ES256") -> PrivateKey:

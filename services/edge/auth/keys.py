@@ -1,7 +1,5 @@
 """Load public keys for token verification from JWKS or PEM data. Key files are reloaded when they change."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import logging

@@ -1,7 +1,5 @@
 """Fetch and cache an OpenID Connect provider's discovery document and public keys."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

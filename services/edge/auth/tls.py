@@ -1,7 +1,5 @@
 """TLS and mutual TLS for gRPC and HTTP. A renewed certificate takes effect with the next handshake."""
 
-from __future__ import annotations
-
 import logging
 import ssl
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Verify and cache JWT bearer tokens (RFC 7519), and close streams when their token expires."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import math
@@ -179,11 +177,13 @@ def _refuse_unreadable() -> Iterator[None]:
 def _verify(token: str, signer: _Signer) -> dict[str, Any]:
     """Verify the signature, audience and issuer, and return the claims. Raises Unauthenticated."""
     with _refuse_unreadable():
+        algorithm = jwt.get_unverified_header(token).get("alg")
+        if algorithm not in signer.key.algorithms:
+            raise _invalid_token(f"its algorithm (alg) is not {' or '.join(signer.key.algorithms)}")
         try:
             return jwt.decode(
                 token,
-                signer.key.key,
-                signer.key.algorithms,
+                jwt.Key.load(signer.key.key, algorithm),
                 audience=signer.audiences,
                 issuer=signer.issuer or None,
                 options=_PYJWT_OPTIONS,
@@ -194,8 +194,6 @@ def _verify(token: str, signer: _Signer) -> dict[str, Any]:
             raise _invalid_token(f"its issuer (iss) is not {signer.issuer!r}") from error
         except jwt.MissingRequiredClaimError as error:
             raise _invalid_token(f"it is missing the claim {error.claim!r}") from error
-        except jwt.InvalidAlgorithmError as error:
-            raise _invalid_token(f"its algorithm (alg) is not {' or '.join(signer.key.algorithms)}") from error
         except jwt.InvalidSignatureError as error:
             raise _invalid_token("its signature does not match the key") from error
 

@@ -1,7 +1,5 @@
 """Build and serve the OpenAPI document for the HTTP API."""
 
-from __future__ import annotations
-
 import gzip
 import json
 from collections.abc import Iterator, Mapping

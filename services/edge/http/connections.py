@@ -1,7 +1,5 @@
 """Accept HTTP connections and enforce connection limits and timeouts."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Bulkheads, which give expensive RPCs their own queues so that they cannot delay other requests."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Mapping

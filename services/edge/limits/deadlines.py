@@ -1,7 +1,5 @@
 """Enforce request deadlines, responding just before they expire so that the caller gets an actionable error."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import AbstractAsyncContextManager
 from functools import partial

@@ -5,8 +5,6 @@ saturated server can therefore queue requests for seconds while its handlers loo
 a private socket, so that it waits in the same queue.
 """
 
-from __future__ import annotations
-
 import asyncio
 import weakref
 from pathlib import Path

@@ -4,8 +4,6 @@ The market can be specified explicitly, or inferred from an ID in the request or
 that the caller's token covers are considered.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import Any

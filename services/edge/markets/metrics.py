@@ -1,7 +1,5 @@
 """Prometheus metrics for request routing from the edge to workers."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """Session cookies, and the origin check that protects them against cross-site request forgery."""
 
-from __future__ import annotations
-
 import itertools
 from dataclasses import dataclass
 from typing import Literal

@@ -1,7 +1,5 @@
 """Queries shared by several panels. Each is a ratio of sums over the selected period or a sliding window."""
 
-from __future__ import annotations
-
 from services.metrics.boards.parts import growth, to_major_units
 
 # Label selectors for pay lines, time phases and ratings.

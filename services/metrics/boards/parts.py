@@ -5,8 +5,6 @@ Queries can use three variables: ``$market``, ``$__range`` (the selected period)
 for time series).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum

@@ -1,7 +1,5 @@
 """The server and cluster dashboards."""
 
-from __future__ import annotations
-
 from services.metrics.boards.parts import (
     NO_PROCESS,
     OF_OUR_PROCESSES,

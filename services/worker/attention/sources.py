@@ -1,7 +1,5 @@
 """Find items for the operators' attention list: late jobs, long waits, reviews due soon and Prometheus alerts."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Collection, Iterator, Mapping, Sequence

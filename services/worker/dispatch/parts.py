@@ -1,7 +1,5 @@
 """State shared by the dispatch loops: their dependencies and the results of the latest matching round."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Identify and temporarily quarantine jobs, couriers and deadlines that crash a matching round or scheduler tick."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import secrets
@@ -9,14 +7,12 @@ from collections.abc import Awaitable, Callable, Collection, Hashable, Sequence
 from dataclasses import dataclass, field
 from itertools import islice
 from time import monotonic
-from typing import Generic, TypeVar
 
 from dispatcher.market import Market, queries
 from dispatcher.market.state.quarantine import NO_QUARANTINE, QuarantinedItems
 from services.runtime.failures import MAX_BACK_OFF_S, BackOff, Failures, Loop
 
 log = logging.getLogger(__name__)
-T = TypeVar("T", bound=Hashable)
 
 # --- Search
 
@@ -25,7 +21,7 @@ T = TypeVar("T", bound=Hashable)
 MAX_PAIR_ATTEMPTS = 32
 
 
-class Search(Generic[T]):
+class Search[T: Hashable]:
     """A search for the items that make a computation fail. It yields to the event loop between attempts.
 
     Args:

@@ -3,8 +3,6 @@
 Items that cause a round to fail are quarantined.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Iterable, Sequence

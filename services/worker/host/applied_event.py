@@ -1,7 +1,5 @@
 """Capture an event along with copies of the records it changed, for use by streams, watchers and projections."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, tzinfo

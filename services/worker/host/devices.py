@@ -1,7 +1,5 @@
 """List and sign out a person's devices, and handle token verification requests from the edge."""
 
-from __future__ import annotations
-
 import math
 
 from dispatcher.core import commands

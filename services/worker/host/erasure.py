@@ -1,7 +1,5 @@
 """Block a person's commands while their data is being erased, and pause all commands for the final step."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager

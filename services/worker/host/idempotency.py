@@ -1,7 +1,5 @@
 """Derive idempotency keys for RPCs and stream messages, so that a retried request takes effect only once."""
 
-from __future__ import annotations
-
 import hashlib
 from typing import Any
 

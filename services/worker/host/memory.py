@@ -1,7 +1,5 @@
 """Containers for a running market's in-memory state, database handles and latest measure readings."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Count rejected quotes and orders, so that alerts can tell one client's mistakes from a market-wide problem."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Update the SQL projections from the event log, asynchronously and in batches."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable, Sequence
@@ -189,7 +187,7 @@ class Projector:
                 for applied in batch:
                     rows.add(applied.event, applied.kind, applied.jobs, applied.phases)
                 await self._projections.write(rows, complete_until)
-            except (TablesBehind, StaleWriter):
+            except TablesBehind, StaleWriter:
                 raise
             except Exception as error:  # building the rows for a corrupt event can raise any exception
                 if _is_cancelled():

@@ -1,7 +1,5 @@
 """Manage couriers' push subscriptions and send push notifications in the background."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging
@@ -217,7 +215,7 @@ class Pushes:
                 return response.status, parse_retry_after(response.headers.get("Retry-After", ""))
         except OnlyStatus as error:
             return error.status, 0.0
-        except (aiohttp.ClientError, TimeoutError):
+        except aiohttp.ClientError, TimeoutError:
             return 0, 0.0
 
 

@@ -6,8 +6,6 @@ changes. Beforehand, ``record_accesses`` logs any privileged access to personal 
 What a courier can see always depends on the current market state, even for a retried request or a resent message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cache

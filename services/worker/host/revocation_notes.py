@@ -1,7 +1,5 @@
 """Note sign-outs, revocations and erasures in the backup folder as they happen. See ``dispatcher.log.revocations``."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable, Sequence

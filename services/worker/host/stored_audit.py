@@ -1,7 +1,5 @@
 """Cache the result that `gig audit` stores in the database. The server never runs an audit itself."""
 
-from __future__ import annotations
-
 import logging
 
 from google.protobuf.message import DecodeError

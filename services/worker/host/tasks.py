@@ -1,7 +1,5 @@
 """Supervise a market's background tasks, detecting failures and waking the tasks only when there is work to do."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Coroutine

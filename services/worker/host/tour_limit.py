@@ -1,7 +1,5 @@
 """Rate-limit the calls whose cost grows with a courier's tour. Only the worker knows how long a tour is."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from dispatcher.core.errors import Exhausted

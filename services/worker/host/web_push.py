@@ -3,8 +3,6 @@
 Run ``seal_message`` in a thread, because the first call has to import libraries that are slow to load.
 """
 
-from __future__ import annotations
-
 import time
 from functools import lru_cache
 

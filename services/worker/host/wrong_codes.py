@@ -1,7 +1,5 @@
 """Limit how many incorrect codes a courier can enter for a job, to prevent brute-force guessing."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """AccessService: invite people, create API keys, and list and sign out devices."""
 
-from __future__ import annotations
-
 import secrets
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Load the translations for a request's preferred language."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -3,8 +3,6 @@
 Each request first *seals* any new events by adding them to the log's Merkle tree.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Build the market overview returned by OversightService/GetMarket."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from google.protobuf.duration_pb2 import Duration

@@ -1,7 +1,5 @@
 """Reject a staff request about somebody whom the market has never seen, because their ID is probably misspelt."""
 
-from __future__ import annotations
-
 from google.protobuf.message import Message
 
 from dispatcher.core.errors import NotFound

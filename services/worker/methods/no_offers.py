@@ -1,7 +1,5 @@
 """Explain why a courier was not offered a job, by replaying the job's matching rounds in a separate process."""
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import BrokenExecutor
 

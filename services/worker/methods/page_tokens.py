@@ -1,10 +1,8 @@
 """Encode and decode pagination tokens. Each token is a list of values that mark the start of the next page."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESSIV
@@ -13,7 +11,6 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.core.ids import pack, unpack
 from dispatcher.log.store import FROM_THE_END
 
-Item = TypeVar("Item")
 # The sort key for a chronological list: a time in microseconds and the item's ID.
 TimeKey = tuple[int, str]
 
@@ -78,7 +75,7 @@ def decode_cursor(token: str, key_lengths: Mapping[str, int]) -> tuple[str, tupl
     return section, key
 
 
-def page_by_time(
+def page_by_time[Item](
     items: Iterable[Item], sort_key: Callable[[Item], TimeKey], page_size: int, token: str
 ) -> tuple[list[Item], str]:
     """Return one page of items in chronological order, and the next page token. Raises InvalidField.
@@ -95,7 +92,7 @@ def page_by_time(
     return page, next_token
 
 
-async def page_by_sequence(
+async def page_by_sequence[Item](
     read_rows: Callable[[int, int], Awaitable[Sequence[tuple[int, Item]]]], page_size: int, token: str
 ) -> tuple[list[Item], str]:
     """Return one page of a table, newest first, and the next page token. Raises InvalidField.

@@ -1,7 +1,5 @@
 """Submit review commands and list reviews, hiding any opinions that reviewers have already given."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial

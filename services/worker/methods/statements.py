@@ -1,7 +1,5 @@
 """Build a courier's or reviewer's pay statement for a period, with line items, tasks, totals and hourly pay."""
 
-from __future__ import annotations
-
 from calendar import monthrange
 from collections import defaultdict
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Derive the secret in a job's tracking link, and show the job to anyone who presents that secret."""
 
-from __future__ import annotations
-
 import hmac
 
 from google.protobuf.field_mask_pb2 import FieldMask

@@ -4,8 +4,6 @@ An RPC needs a custom handler only if its command requires data from the SQL pro
 anything other than IDs and the message types in LOOKUPS.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable, Mapping
 from functools import cache
@@ -20,7 +18,7 @@ from dispatcher.core.errors import NotFound
 from dispatcher.core.ids import TOKEN_BYTES, encode_id
 from dispatcher.market import Market, queries
 from gig.v1 import pb
-from services.calls.call import Call, M
+from services.calls.call import Call
 from services.worker.host.idempotency import build_request_key
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.methods.named_people import check_named_people
@@ -97,7 +95,7 @@ def build_command(runtime: MarketRuntime, call: Call[Any]) -> Command:
     )
 
 
-async def write(response_class: type[M], runtime: MarketRuntime, call: Call[Any]) -> M:
+async def write[M: Message](response_class: type[M], runtime: MarketRuntime, call: Call[Any]) -> M:
     """Submit a request as a command, and return the response once the resulting events are durable.
 
     Args:

@@ -1,7 +1,5 @@
 """Parse and preview zone changes for SetZones, and fetch earlier versions for GetZones."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Sequence

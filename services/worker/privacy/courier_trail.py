@@ -1,7 +1,5 @@
 """Collect a courier's positions and offers for a data export from the event log, since no projection stores them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

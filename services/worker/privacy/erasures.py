@@ -4,8 +4,6 @@
 person has an outstanding balance, the erasure is deferred and only the request is recorded (``ErasurePostponed``).
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import logging

@@ -1,7 +1,5 @@
 """Export all of a person's data as a streamed ZIP archive containing JSON Lines files and their schema."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -1,7 +1,5 @@
 """Generate the JSON Schema for personal data exports from the protobuf schema."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from google.protobuf.descriptor import Descriptor, FieldDescriptor

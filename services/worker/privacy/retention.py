@@ -1,7 +1,5 @@
 """Enforce the data retention policy by rounding or deleting old positions in a separate process."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from concurrent.futures import BrokenExecutor

@@ -1,7 +1,5 @@
 """Build the work log for a courier's data export, reducing each event to the data that their measures depend on."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Load a market by restoring its latest snapshot and replaying the subsequent events."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable

@@ -3,8 +3,6 @@
 While a market is running, a child process creates each new snapshot by replaying the events since the previous one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 Notifications are sent even if the app is connected, because a locked phone can keep a stream open without reading it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from dispatcher.core.times import timestamp_us

@@ -1,7 +1,5 @@
 """Score the live ETAs that clients were shown. They are kept only in memory, until the courier reaches the stop."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from math import inf
 

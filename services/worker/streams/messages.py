@@ -3,8 +3,6 @@
 Buffered messages are delivered when an app reconnects after a restart or takeover.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator

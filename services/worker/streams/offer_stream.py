@@ -1,7 +1,5 @@
 """WatchOffers: a one-way message stream for courier apps that send their own updates through unary RPCs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import AsyncGenerator, Callable
@@ -22,9 +20,7 @@ RETRY_S = 1.0
 Connect = Callable[[Call[pb.Hello], Outbox], Connection]
 
 
-async def stream_offers(
-    connect: Connect, call: Call[pb.WatchOffersRequest]
-) -> AsyncGenerator[pb.WatchOffersResponse, None]:
+async def stream_offers(connect: Connect, call: Call[pb.WatchOffersRequest]) -> AsyncGenerator[pb.WatchOffersResponse]:
     """Yield the welcome message, any missed messages, then new ones. Raises TakenOver if another stream takes over."""
     request = call.request
     hello = pb.Hello(

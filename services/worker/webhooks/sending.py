@@ -1,7 +1,5 @@
 """Send webhook requests, signed according to the Standard Webhooks specification, and schedule retries."""
 
-from __future__ import annotations
-
 import json
 import random
 import re

@@ -1,7 +1,5 @@
 """One table gives the digits of each currency, and the terminal uses it."""
 
-from __future__ import annotations
-
 import unicodedata
 from decimal import Decimal
 
@@ -18,7 +16,9 @@ from tests.support.amounts import number
 
 CODES = st.sampled_from(sorted(DIGITS)) | st.text("ABCDEFGHIJKLMNOPQRSTUVWXYZ", min_size=3, max_size=3)
 # For these, CLDR (used by Babel and browsers) gives the digits of cash, and ISO 4217 those of accounts.
-OF_CASH = frozenset(["AFN", "ALL", "IQD", "IRR", "KPW", "LAK", "LBP", "MGA", "MMK", "RSD", "SOS", "SYP", "YER"])
+OF_CASH = frozenset(
+    ["AFN", "ALL", "COP", "HUF", "IDR", "IQD", "IRR", "KPW", "LAK", "LBP", "MGA", "MMK", "SOS", "SYP", "YER"]
+)
 
 
 def test_the_table_agrees_with_cldr_except_for_cash_digits() -> None:

@@ -1,7 +1,5 @@
 """The values of an enum have short names, which lead back to them."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.messages import parse_enum_value, value_name, value_names

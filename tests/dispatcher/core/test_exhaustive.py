@@ -1,7 +1,5 @@
 """A table whose keys are not complete is refused with a message that names them."""
 
-from __future__ import annotations
-
 from enum import Enum
 
 import pytest

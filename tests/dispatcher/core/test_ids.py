@@ -1,7 +1,5 @@
 """A generated id names its market and reveals nothing else."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from base64 import b32encode

@@ -1,7 +1,5 @@
 """Nested medians learn by group, resist outliers, respect censoring and stay bounded."""
 
-from __future__ import annotations
-
 import random
 from statistics import median
 

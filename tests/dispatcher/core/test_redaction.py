@@ -1,7 +1,5 @@
 """Erasure replaces a person's id wherever the contract names people, and nowhere else."""
 
-from __future__ import annotations
-
 import pytest
 from google.protobuf import descriptor_pool
 from google.protobuf.descriptor import Descriptor

@@ -1,7 +1,5 @@
 """Days, weeks and hours follow the local clock in every zone, also when the clocks change."""
 
-from __future__ import annotations
-
 import pickle
 import zlib
 from datetime import UTC, date, datetime, timedelta

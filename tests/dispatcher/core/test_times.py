@@ -1,7 +1,5 @@
 """All times and durations that protobuf can hold can be read, and written values are always valid."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

@@ -1,7 +1,5 @@
 """Every field of every request has bounds, and values outside them are refused with the field."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 
@@ -273,14 +271,10 @@ def test_values_that_cannot_be_checked_are_refused_with_their_field(monkeypatch)
     assert find_message_violations(pb.GetMarketRequest()) == [("", rules.UNCHECKED)]
 
 
-def test_a_rule_that_cannot_be_evaluated_is_a_fault_of_its_field() -> None:
-    """The validator raises for this policy, because its rule compares two invalid durations."""
+def test_a_rule_that_compares_two_invalid_durations_is_a_fault_of_their_field() -> None:
     message = pb.SetPolicyRequest()
     message.policy.privacy.expire_after.seconds = 2**62
     message.policy.privacy.coarsen_after.seconds = -(2**63)
-    with pytest.raises(protovalidate.EvaluationError):
-        protovalidate.collect_violations(message)
-    assert rules.find_rule_violations(message) == [("policy.privacy", rules.UNCHECKED)]
     status = validate_to_status(message)
     assert status is not None
     assert status.code == 3

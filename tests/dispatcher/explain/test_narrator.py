@@ -1,7 +1,5 @@
 """Timelines and previews follow the operator's language, and name jobs by number and people by name."""
 
-from __future__ import annotations
-
 import random
 import re
 from collections.abc import Iterator

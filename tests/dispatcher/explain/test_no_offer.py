@@ -1,7 +1,5 @@
 """Rounds that are recomputed from the log show which filter or cost kept a courier from getting an offer."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

@@ -1,7 +1,5 @@
 """The short notice tells couriers the truth about a policy, in each language."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

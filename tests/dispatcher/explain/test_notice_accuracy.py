@@ -1,7 +1,5 @@
 """A courier who computes with the numbers of the notice gets the costs of real rounds, and their real pay."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Records that people can read contain neither ids nor addresses of others."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.commands import Command

@@ -1,7 +1,5 @@
 """After nobody was there, each stop is named by its purpose, shown only to those who need it, and can be erased."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

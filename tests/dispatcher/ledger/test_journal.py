@@ -1,7 +1,5 @@
 """Prices sum to their totals, and all movements of money balance to zero."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """Each acknowledged step must be on the log."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.commands import Command

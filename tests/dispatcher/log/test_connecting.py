@@ -1,7 +1,5 @@
 """Connections to a database with several hosts."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """One connection of a process holds the locks of all its markets."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import AsyncIterator

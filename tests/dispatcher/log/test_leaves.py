@@ -1,7 +1,5 @@
 """Every change of a time, an amount, a decision, a person or the order changes the root. No honest rewriting does."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable
 from typing import Any

@@ -1,7 +1,5 @@
 """Damaged log files are refused in time, and equal logs give equal files."""
 
-from __future__ import annotations
-
 import gzip
 from pathlib import Path
 from unittest.mock import patch

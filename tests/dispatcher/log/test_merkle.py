@@ -1,7 +1,5 @@
 """Trees, proofs and signed notes agree with published test vectors, and no damaged one passes."""
 
-from __future__ import annotations
-
 from base64 import b64decode
 
 import pytest

@@ -1,7 +1,5 @@
 """Each change to the tables from which people are paid is found, and nothing that an honest server does."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import asyncpg

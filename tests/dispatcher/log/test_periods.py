@@ -1,7 +1,5 @@
 """The queries of a statement skip a courier's past, and still count every second and metre of their period."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import timedelta
 from itertools import accumulate

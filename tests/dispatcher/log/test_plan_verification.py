@@ -1,7 +1,5 @@
 """The check of a log finds overloaded vehicles and overlapping reservations in forged logs."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.messages import copy_message

@@ -1,7 +1,5 @@
 """Photos and signatures are kept as long as the policy keeps exact positions, or a contest may need them."""
 
-from __future__ import annotations
-
 import pytest
 from google.protobuf.duration_pb2 import Duration
 

@@ -1,7 +1,5 @@
 """Old positions are coarsened and later removed on the log and in the tables. Current positions and pay stay."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Transactions that are cancelled, or lose their connection."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import count
 

@@ -1,7 +1,5 @@
 """The log in PostgreSQL has no gaps, has one writer at a time, and its tables follow it exactly once."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 

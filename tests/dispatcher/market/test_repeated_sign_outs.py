@@ -1,7 +1,5 @@
 """A restored market that repeats its notes admits nobody whom the real one has signed out, and everybody else."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 

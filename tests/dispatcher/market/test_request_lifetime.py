@@ -1,7 +1,5 @@
 """A request ID is honoured for a day of uptime."""
 
-from __future__ import annotations
-
 import hashlib
 
 import pytest

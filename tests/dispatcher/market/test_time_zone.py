@@ -1,7 +1,5 @@
 """A market's sentences, pay periods, measures and speeds follow its time zone."""
 
-from __future__ import annotations
-
 import zlib
 import zoneinfo
 from collections.abc import Iterator

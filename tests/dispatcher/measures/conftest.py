@@ -1,7 +1,5 @@
 """One busy market for all tests of measures, with a few hours of every kind of event."""
 
-from __future__ import annotations
-
 import json
 from functools import cache
 

@@ -1,7 +1,6 @@
 """A day's log as intervals and rows, from which tests recompute the measures in the simplest way."""
 
-from __future__ import annotations
-
+import atexit
 import sqlite3
 from collections import defaultdict
 from dataclasses import dataclass, field
@@ -97,6 +96,7 @@ class Day:
     def postings(self) -> sqlite3.Connection:
         """Return a table of all postings: sequence, time, body, job, account, holder, line, amount."""
         database = sqlite3.connect(":memory:")
+        atexit.register(database.close)
         database.execute("CREATE TABLE leg (sequence, at_us, body, job, account, holder, line, amount)")
         for event in self.log:
             kind = event.WhichOneof("body")

@@ -1,7 +1,5 @@
 """An accumulator gets the events that it declares, and one that declares an unknown event is found at import."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

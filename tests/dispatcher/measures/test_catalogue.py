@@ -1,7 +1,5 @@
 """Every measure and metric of the catalogue is described, has a value in a busy market, and names nobody."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

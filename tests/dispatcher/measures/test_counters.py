@@ -1,7 +1,5 @@
 """Prometheus takes a counter that falls for a restart, and misses the first increase of one that appears late."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

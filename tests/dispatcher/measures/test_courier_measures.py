@@ -1,7 +1,5 @@
 """The measures of a single courier have the market's formulas, and add up to the market's values."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

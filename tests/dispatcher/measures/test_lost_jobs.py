@@ -1,7 +1,5 @@
 """Lost jobs are reported by area without revealing an address."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

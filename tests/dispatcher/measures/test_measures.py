@@ -1,7 +1,5 @@
 """The measures can be saved, restored, read and renamed at any time without a change of their values."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.commands import Command

@@ -1,7 +1,5 @@
 """On generated days, the measures agree with an oracle that does not share their code."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from datetime import datetime

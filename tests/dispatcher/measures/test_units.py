@@ -1,7 +1,5 @@
 """Values are written in the unit that their measure declares."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.measures.declaration import MEASURES

@@ -1,7 +1,5 @@
 """A stored policy loses its deprecated matching parameters when it is read, and keeps their effect."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.price_lists import read_prices

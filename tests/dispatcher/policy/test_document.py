@@ -1,7 +1,5 @@
 """The policy in force is published as a document with every parameter."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

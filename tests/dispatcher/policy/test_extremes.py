@@ -1,7 +1,5 @@
 """No accepted policy makes a round, a surge tick, a price, a score or a statement fail."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """A policy file is either read completely or refused with the field and the error."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import date, time
 from operator import attrgetter

@@ -1,7 +1,5 @@
 """Two edits of one policy are merged, and none undoes the other in silence."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """A policy that extends another replaces choices, removes parameters, and inherits no amount in another currency."""
 
-from __future__ import annotations
-
 import re
 from itertools import permutations
 from typing import Any

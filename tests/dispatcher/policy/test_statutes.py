@@ -1,7 +1,5 @@
 """The table of laws on minimum pay is consistent and documented."""
 
-from __future__ import annotations
-
 import re
 from itertools import combinations
 from pathlib import Path

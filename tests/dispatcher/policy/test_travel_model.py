@@ -1,7 +1,5 @@
 """Only a new market gets a preset's travel model, unless a file states one."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

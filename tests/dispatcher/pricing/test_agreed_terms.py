@@ -1,7 +1,5 @@
 """A job keeps the terms of the policy by which it was priced, also if a new policy comes into force before its end."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Amounts of money always fit into their fields, for all accepted policies and trips."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

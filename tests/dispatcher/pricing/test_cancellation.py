@@ -1,7 +1,5 @@
 """One decision finds who is at fault for a cancellation. The policy's table gives fee and compensation."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

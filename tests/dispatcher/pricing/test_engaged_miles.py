@@ -1,7 +1,5 @@
 """Engaged miles are the way that a courier drives for jobs. Each part of it counts once, also with several jobs."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Guaranteed pay equals an independent calculation with fractions of hours and miles."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 import pytest

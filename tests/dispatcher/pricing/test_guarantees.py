@@ -1,7 +1,5 @@
 """Couriers can read which pay the policy guarantees, and which amount only serves for comparison."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

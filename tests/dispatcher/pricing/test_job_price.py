@@ -1,7 +1,5 @@
 """Fare and pay of a job, with surge, discounts, served parts and changes."""
 
-from __future__ import annotations
-
 import pytest
 from google.protobuf.duration_pb2 import Duration
 

@@ -1,7 +1,5 @@
 """Shifts and pay periods keep the guarantees with which they began, also if a new policy comes into force."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

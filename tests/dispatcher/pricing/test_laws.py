@@ -1,7 +1,5 @@
 """A market pays the dated rates of a law."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import astuple
 from datetime import UTC, date

@@ -1,7 +1,5 @@
 """A tariff prices zones, distance bands, parcels, weight and urgency, each in a line of its own."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

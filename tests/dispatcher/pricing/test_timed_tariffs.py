@@ -1,7 +1,5 @@
 """The due pickup time chooses a job's tariffs, and a flat price replaces that of the trip."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 from zoneinfo import ZoneInfo

@@ -1,7 +1,5 @@
 """Cached cells equal those of a new look-up."""
 
-from __future__ import annotations
-
 import h3.api.basic_int as h3
 import numpy as np
 from hypothesis import given

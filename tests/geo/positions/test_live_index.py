@@ -1,7 +1,5 @@
 """The live index has the newest position of each courier."""
 
-from __future__ import annotations
-
 import numpy as np
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """A courier leaves a zone only after a longer absence, not after a few positions outside."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from geo.positions.presence import NOWHERE, Presence

@@ -1,7 +1,5 @@
 """A person can be at a place only if there is time to travel there from the last sighting and on to the next."""
 
-from __future__ import annotations
-
 import numpy as np
 from hypothesis import given
 from hypothesis import strategies as st

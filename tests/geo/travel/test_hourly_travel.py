@@ -1,7 +1,5 @@
 """Speed factors by the hour are learned from trips, and change times but not distances."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

@@ -1,7 +1,5 @@
 """Up to a quarter of outliers cannot move the interquartile ratio out of the range of the other rows."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from hypothesis import given

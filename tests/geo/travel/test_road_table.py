@@ -1,7 +1,5 @@
 """A table of routes between cells gives the legs between any points, and its files open or say what is wrong."""
 
-from __future__ import annotations
-
 import pickle
 import shutil
 from math import inf

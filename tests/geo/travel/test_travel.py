@@ -1,7 +1,5 @@
 """Travel models return known distances, and single legs agree with arrays of legs."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from hypothesis import given

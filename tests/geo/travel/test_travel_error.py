@@ -1,7 +1,5 @@
 """Errors of travel-time models are computed correctly, and fitted models have smaller errors."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Every document that RFC 7946 allows is read, and one error names all faults of the others."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

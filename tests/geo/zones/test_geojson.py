@@ -1,7 +1,5 @@
 """GeoJSON documents are read exactly, or refused with their faults. Documents of old logs can always be read."""
 
-from __future__ import annotations
-
 import json
 import math
 import pickle

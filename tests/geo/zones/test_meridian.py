@@ -1,7 +1,5 @@
 """A zone across the antimeridian must be split there, and a zone around the globe is read."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Small errors of geometries are repaired and reported, and no repair changes a zone."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

@@ -1,7 +1,5 @@
 """Operators read how new zones differ from those in force."""
 
-from __future__ import annotations
-
 import json
 
 from geo.zones.geojson import zones_from_geojson

@@ -1,7 +1,5 @@
 """Zones accept and refuse jobs by their polygons and rules."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

@@ -1,7 +1,5 @@
 """What ``gig.research`` promises to a researcher's program."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """gig.research offers the environment as Gymnasium expects it, with the inputs and the results of a replay."""
 
-from __future__ import annotations
-
 from itertools import count
 
 import gymnasium

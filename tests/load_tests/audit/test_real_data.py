@@ -1,7 +1,5 @@
 """The descriptions of real trips agree with sums over the raw CSV files."""
 
-from __future__ import annotations
-
 import csv
 import zipfile
 from collections import defaultdict

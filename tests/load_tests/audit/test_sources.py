@@ -1,7 +1,5 @@
 """`gig audit` reads tables and traces, and skips and counts invalid rows."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A benchmark that loses or doubles a job fails, after it has printed its result."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """`gig bench estimates` scores the server's estimators, and refuses other files with a clear message."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`gig bench instances` compares a day with other solvers over equally many orders, and with the optimum."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`gig calibrate` fits tariffs and the fleet to some days, and tests them on others."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from dataclasses import replace

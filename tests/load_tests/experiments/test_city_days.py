@@ -1,7 +1,5 @@
 """A city's records replay day by day, and are compared with published figures."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Results are reused only for the same code, wherever it is installed."""
 
-from __future__ import annotations
-
 import shutil
 import tomllib
 from pathlib import Path

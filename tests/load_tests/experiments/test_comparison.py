@@ -1,7 +1,5 @@
 """Paired differences have intervals that hold what they state."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from hypothesis import given

@@ -1,7 +1,5 @@
 """`gig counterfactual` reprices changes to money and simulates the rest. Pay comparisons are marked as short-run."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from datetime import UTC, datetime

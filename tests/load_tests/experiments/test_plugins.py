@@ -1,7 +1,5 @@
 """A variant runs its own matcher, and the cache never returns the results of other code."""
 
-from __future__ import annotations
-
 import json
 import sys
 import threading

@@ -1,7 +1,5 @@
 """Cities give repeatable requests inside their zones, in order of time."""
 
-from __future__ import annotations
-
 from itertools import islice
 from pathlib import Path
 

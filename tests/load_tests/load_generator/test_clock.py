@@ -1,7 +1,5 @@
 """The clients' copy of the market's clock recovers from a late first response, and couriers get time to answer."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The simulated couriers of `gig demo` and `gig load` also do jobs that other people order, change or schedule."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing

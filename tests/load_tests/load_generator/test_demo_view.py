@@ -1,7 +1,5 @@
 """The live view of `gig demo` fits a terminal of 80 columns by 24 lines."""
 
-from __future__ import annotations
-
 import io
 
 import pytest

@@ -1,7 +1,5 @@
 """`gig load` does not wait for slow answers, measures from scheduled times, and reports each problem."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import grpc

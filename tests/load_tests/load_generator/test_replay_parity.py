@@ -1,7 +1,5 @@
 """A replay and a load test make the same orders and choices. The server's time stands still, so no speed matters."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A rush hour is measured over its last minutes, once jobs end as fast as they begin."""
 
-from __future__ import annotations
-
 from math import inf
 
 import polars as pl

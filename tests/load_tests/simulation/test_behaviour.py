@@ -1,7 +1,5 @@
 """Models of behaviour are seeded, shared between policies, and recovered by fitting."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Days of parcels that are built from a feasible plan: the market serves them on time, wherever the pins lie."""
 
-from __future__ import annotations
-
 import csv
 import random
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Replays of recorded taxi requests follow the rules of the benchmark, and the validator finds each broken one."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A courier works every shift, however soon it follows the previous one."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The Gymnasium environment replays a trace round by round, and rewards an agent with the measures."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A fleet is inferred from the trips, and its free couriers stand or return."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path

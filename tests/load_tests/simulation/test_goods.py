@@ -1,7 +1,5 @@
 """Replayed orders say what they carry, and their clients wait as long as the market has announced."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A replayed day of deliveries follows every rule of the problem, and the validator finds each broken one."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from fractions import Fraction

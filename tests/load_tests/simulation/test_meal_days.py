@@ -1,7 +1,5 @@
 """Days of Ele.me and Rappi are read as traces, replayed by their judge's rules, and checked by a validator."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The measures of a replay equal what simulated couriers really do."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """In a replay on roads, the market estimates and the couriers drive by the same network."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from math import isfinite

@@ -1,7 +1,5 @@
 """Every kind of plugin works with every behaviour preset."""
 
-from __future__ import annotations
-
 from dataclasses import fields
 from pathlib import Path
 

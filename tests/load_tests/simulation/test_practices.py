@@ -1,7 +1,5 @@
 """Plugins see courier profiles in replays only, and the shipped practices do what they say."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Plug-ins set the fares and the pay of a replay, and advise its couriers where to wait."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """People react to prices and pay, and a plug-in can make their choices."""
 
-from __future__ import annotations
-
 import math
 import tomllib
 from collections.abc import Callable

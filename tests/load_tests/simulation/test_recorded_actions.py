@@ -1,7 +1,5 @@
 """A replay repeats the quotes, ratings, contests and reviews of a log."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from datetime import UTC, datetime

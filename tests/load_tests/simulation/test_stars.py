@@ -1,7 +1,5 @@
 """Simulated stars depend on the wait, the courier and the rater, and a replay shows whom they hurt."""
 
-from __future__ import annotations
-
 from statistics import mean
 
 import polars as pl

@@ -1,7 +1,5 @@
 """A replayed trace gives a repeatable, valid and complete log under any policy."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Travel times are estimated from plausible trips, and invalid rows hardly change them."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from hypothesis import example, given

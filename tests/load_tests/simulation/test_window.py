@@ -1,7 +1,5 @@
 """A replay's results cover its window, whatever the day of the week, and drawn shifts end with demand."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """CSV files are read in blocks. The cells do not depend on where a block ends, and no thread outlives the reading."""
 
-from __future__ import annotations
-
 import csv
 import weakref
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The first request with an id and the longest shift are kept, and the others are counted."""
 
-from __future__ import annotations
-
 import numpy as np
 import pyarrow as pa
 from hypothesis import given

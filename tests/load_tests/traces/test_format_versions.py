@@ -1,7 +1,5 @@
 """Each generation of a city's files gives the same trip."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The instances of Li and Lim and of Sartori and Buriol are traces."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

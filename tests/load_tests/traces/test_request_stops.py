@@ -1,7 +1,5 @@
 """Traces keep the stops of requests between pickup and drop-off, and replays make all of them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import UTC, datetime
 from functools import partial

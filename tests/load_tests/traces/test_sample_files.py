@@ -1,7 +1,5 @@
 """Made-up files with typical mistakes, and real files of cities, are read or refused with a reason."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from typer.testing import CliRunner

@@ -1,7 +1,5 @@
 """A sheet of deliveries is read as a spreadsheet saves it, with the help of a layout file."""
 
-from __future__ import annotations
-
 import unicodedata
 from datetime import UTC, datetime
 from pathlib import Path

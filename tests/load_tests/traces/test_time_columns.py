@@ -1,7 +1,5 @@
 """Local times read the same in every notation of published files."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 

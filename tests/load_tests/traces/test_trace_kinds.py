@@ -1,7 +1,5 @@
 """Traces with the same content in different notations give the same result, and every dropped value is counted."""
 
-from __future__ import annotations
-
 import gzip
 import math
 from collections import Counter

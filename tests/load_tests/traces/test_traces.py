@@ -1,8 +1,7 @@
 """Each format is read into the common schema. Dropped rows are counted, and invalid files are refused."""
 
-from __future__ import annotations
-
 import contextlib
+import gc
 import json
 import zipfile
 from datetime import UTC, datetime
@@ -152,6 +151,8 @@ def refusals(path: Path) -> list[str]:
     return []
 
 
+# pyshp leaves its temporary files to the garbage collector if it cannot unpack them.
+@pytest.mark.filterwarnings("ignore:Implicitly cleaning up:ResourceWarning")
 @pytest.mark.parametrize("method", [zipfile.ZIP_DEFLATED, *full_only(zipfile.ZIP_BZIP2, zipfile.ZIP_LZMA)])
 def test_a_damaged_archive_of_zones_is_refused_with_the_name_of_the_file(tmp_path: Path, method: int) -> None:
     path, _ = outline_file(tmp_path)
@@ -164,6 +165,7 @@ def test_a_damaged_archive_of_zones_is_refused_with_the_name_of_the_file(tmp_pat
     for at in range(30, len(whole), 19):
         archive.write_bytes(whole[:at] + bytes([whole[at] ^ 0x55]) + whole[at + 1 :])
         messages += refusals(archive)
+    gc.collect()
     assert len(messages) > 20
     assert all("damaged.zip: " in message for message in messages)
 

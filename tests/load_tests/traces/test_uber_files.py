@@ -1,7 +1,5 @@
 """The files of an Uber archive are found in any dialect, and damaged or oversized archives are rejected."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import re

@@ -1,7 +1,5 @@
 """The rows of an Uber archive become trips with their pay, and online periods."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Traces hold the windows, the stays and the load of a request, and replays keep to them."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A worker's archive as a trace."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A date of a city's records is read as it is meant, or its row is dropped with the reason."""
 
-from __future__ import annotations
-
 from calendar import monthrange
 from datetime import date
 from itertools import product

@@ -1,7 +1,5 @@
 """The cost of a pair does not depend on the size of the round."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from load_tests.benchmarks.generated_rounds import generate_ride_round

@@ -1,7 +1,5 @@
 """A courier's time has a price: the part of the shift that a job takes, including the way back to the pickups."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

@@ -1,7 +1,5 @@
 """If many jobs start at one place, a round still serves almost as many of them as there are couriers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Routes of up to eight stops are those of a brute-force search: in feasibility, cost and the time of each stop."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

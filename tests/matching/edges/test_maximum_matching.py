@@ -1,7 +1,5 @@
 """A maximum matching is found for any pairs, also for those of a city with exactly one courier for each job."""
 
-from __future__ import annotations
-
 import numpy as np
 from hypothesis import given
 from hypothesis import strategies as st

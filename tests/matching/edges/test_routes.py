@@ -1,7 +1,5 @@
 """A route keeps every constraint and has the lowest cost of all allowed orders."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import permutations
 

@@ -1,7 +1,5 @@
 """A search for candidates keeps its work limit. The next round begins with the truncated jobs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

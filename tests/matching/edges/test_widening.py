@@ -1,7 +1,5 @@
 """A widening search takes steps of limited size, and completes the first jobs first."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from matching.deterministic_time import DeterministicTime

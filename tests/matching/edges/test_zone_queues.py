@@ -1,7 +1,5 @@
 """The couriers who are first in the queue of a zone get its jobs, if they can take them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

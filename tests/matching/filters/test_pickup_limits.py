@@ -1,7 +1,5 @@
 """Each idle courier's pickup limit solves the reservation equation."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

@@ -1,7 +1,5 @@
 """A plan check lists every constraint that a plan breaks, where, and by how much."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Each eligibility filter counts the couriers whom it removes, in rounds with and without shared couriers."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace

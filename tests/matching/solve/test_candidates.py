@@ -3,8 +3,6 @@
 An oracle judges this, pair by pair. It shares no code with matching.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """An offer is held until the courier must leave for the pickup, and while the courier is busy."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

@@ -1,7 +1,5 @@
 """A matcher may choose whatever the rules of a round allow, and nothing else."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np
@@ -119,7 +117,7 @@ ANY = MatchingProblem(with_plans(5))
 def test_any_result_is_refused_with_a_reason_or_gives_each_courier_one_edge(result) -> None:
     try:
         found = to_assignment(ANY, result)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return
     for job in np.flatnonzero(found.matched):
         assert job in found.candidates.members(found.edge_of_courier[found.courier[job]])

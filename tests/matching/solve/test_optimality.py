@@ -1,7 +1,5 @@
 """The min-cost flow finds an optimal assignment, and dual prices that prove it."""
 
-from __future__ import annotations
-
 import numpy as np
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """A round finds the assignment with the lowest cost, and explains it with prices and alternatives."""
 
-from __future__ import annotations
-
 import gc
 from dataclasses import replace
 

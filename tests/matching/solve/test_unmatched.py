@@ -1,7 +1,5 @@
 """No job stays unmatched while one of its candidates is free, whatever the weights are."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

@@ -1,7 +1,5 @@
 """The index of two villages, and a market that uses any source of addresses."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from uuid import uuid4
 

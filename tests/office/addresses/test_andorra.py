@@ -4,8 +4,6 @@ The extract has only three houses. So each of its streets also gets an invented 
 No address is left out: a question about a duplicate counts as asked, and the other duplicate as wrong.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 

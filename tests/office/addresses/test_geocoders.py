@@ -1,7 +1,5 @@
 """Geocoders replace the index. Small servers respond in their documented formats."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -1,7 +1,5 @@
 """The index finds what people mean, names positions, and follows its file."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import string

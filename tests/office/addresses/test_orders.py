@@ -1,7 +1,5 @@
 """Every place in a request can be an address. The log gets its position."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """A text fits a house only if it names that house."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -3,8 +3,6 @@
 The addresses and their positions come from the tags of the extracts, not from the index.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter, defaultdict
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A client's earlier jobs give it recipients and moved pins, for as long as the market keeps their addresses."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from uuid import uuid4
 

@@ -1,7 +1,5 @@
 """After nobody was there, the courier or an operator names another place, and both apps learn of it."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """A road runs through two cities, each with its own house numbers. An address stays in the city that it names."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Months hold every posting of the ledger once, and a settled period never changes."""
 
-from __future__ import annotations
-
 import asyncio
 import csv
 import io

@@ -1,7 +1,5 @@
 """The wages in the ledger and in the months always equal the timesheet."""
 
-from __future__ import annotations
-
 import asyncio
 import csv
 import io

@@ -1,7 +1,5 @@
 """The board of a dispatch desk shows each job once, and its candidates promise what an assignment does."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Earlier moments of a market, as the live page shows them."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

@@ -1,7 +1,5 @@
 """A search finds ids by a part of them."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

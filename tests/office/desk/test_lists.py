@@ -1,7 +1,5 @@
 """Operators find every job and courier, while the market goes on."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

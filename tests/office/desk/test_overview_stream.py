@@ -1,7 +1,5 @@
 """The viewers of a market share one overview, and each role sees its part."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator

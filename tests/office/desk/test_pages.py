@@ -1,7 +1,5 @@
 """If a list changes between two pages, the next page still shows every item that is left."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any
 

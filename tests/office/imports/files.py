@@ -1,7 +1,5 @@
 """Write rows as the files that spreadsheets save."""
 
-from __future__ import annotations
-
 import csv
 import io
 from collections.abc import Callable, Iterable, Sequence

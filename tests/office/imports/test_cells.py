@@ -1,7 +1,5 @@
 """A cell gives the value that its writer meant, or an error, and never a third thing."""
 
-from __future__ import annotations
-
 import re
 from datetime import date, time
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """A corrected address leaves nothing of the old one that misleads the courier."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.errors import UnclearAddress

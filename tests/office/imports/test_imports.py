@@ -1,7 +1,5 @@
 """An import places each row once, by the rules of PlaceJob, and says why it cannot place the others."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """A list of orders means the same however a spreadsheet saves it, and a file that cannot be read says what to do."""
 
-from __future__ import annotations
-
 import io
 import zipfile
 from contextlib import suppress

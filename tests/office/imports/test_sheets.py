@@ -1,7 +1,5 @@
 """A workbook is read as a spreadsheet shows it."""
 
-from __future__ import annotations
-
 import io
 import zipfile
 from datetime import date, datetime, timedelta

@@ -1,7 +1,5 @@
 """The files of the web pages."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 

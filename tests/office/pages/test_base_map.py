@@ -1,7 +1,5 @@
 """The tiles of the map: the server reads them from a PMTiles file, and refuses files that pages cannot draw."""
 
-from __future__ import annotations
-
 import gzip
 from collections.abc import AsyncIterator
 from functools import partial

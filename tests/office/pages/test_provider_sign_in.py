@@ -1,7 +1,5 @@
 """Pages sign in at an identity provider, and no other site can use their session."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Map tiles show the water and the place names of an extract."""
 
-from __future__ import annotations
-
 import gzip
 from math import asinh, pi, radians, tan
 from typing import Any

@@ -1,7 +1,5 @@
 """Markets for the tests of the reports."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime
 from functools import cache

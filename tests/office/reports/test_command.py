@@ -1,7 +1,5 @@
 """`gig report` writes each document in three formats and three languages, and `verify` finds every change."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A report counts exactly the work of its period, and its hash depends on that work alone."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import date, datetime, timedelta
 

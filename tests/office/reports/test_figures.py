@@ -1,7 +1,5 @@
 """No distribution describes fewer than ten people, and the notice measures what decided real offers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from datetime import date

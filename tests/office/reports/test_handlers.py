@@ -1,7 +1,5 @@
 """A server gives the Directive's documents to those who may read them, and the files agree with its log."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator

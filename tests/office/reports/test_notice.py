@@ -1,7 +1,5 @@
 """The full notice shows every parameter of the policy, agrees with its own table, and warns of shortfalls."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cache
 from typing import Any

@@ -1,7 +1,5 @@
 """On generated days, the documents agree with an oracle that does not share their code."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import numpy as np

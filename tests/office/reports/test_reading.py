@@ -1,7 +1,5 @@
 """A report reads little more than its period from a database, and equals the report from the whole log."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from datetime import date, timedelta

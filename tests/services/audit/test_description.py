@@ -1,7 +1,5 @@
 """The description of pay agrees with calculations by hand."""
 
-from __future__ import annotations
-
 import polars as pl
 import pytest
 

@@ -1,7 +1,5 @@
 """Gaps and errors in real data neither accuse an honest platform nor clear an unfair one."""
 
-from __future__ import annotations
-
 import numpy as np
 import polars as pl
 import pytest

@@ -1,7 +1,5 @@
 """The audit's estimators agree with statsmodels and with the textbook formulas."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from scipy import sparse, stats

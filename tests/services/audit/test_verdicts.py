@@ -1,7 +1,5 @@
 """The audit finds each practice at its true size, clears honest platforms, and says when it cannot tell."""
 
-from __future__ import annotations
-
 import numpy as np
 import polars as pl
 import pytest

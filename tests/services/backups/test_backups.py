@@ -1,7 +1,5 @@
 """Backups of an operator's own PostgreSQL that are damaged, interrupted or on a missing disk, and their restores."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import hashlib

@@ -1,7 +1,5 @@
 """Thinning keeps the last day and one backup a day, and erased data leaves within 30 days. Manifests are validated."""
 
-from __future__ import annotations
-
 import os
 from datetime import UTC, datetime, timedelta
 

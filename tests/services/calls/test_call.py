@@ -1,7 +1,5 @@
 """A call reports whose data a privileged caller reads, so that the log can record it."""
 
-from __future__ import annotations
-
 import pytest
 from google.protobuf.empty_pb2 import Empty
 

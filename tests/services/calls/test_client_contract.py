@@ -1,7 +1,5 @@
 """Only rules are removed from the text of a `.proto` file."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A client receives code, text and details of a refusal, whatever the text contains."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from typing import Any

@@ -1,7 +1,5 @@
 """A staff request is rejected if it has a field that its kind would ignore."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """`gig call` reaches every method with JSON, describes the methods, and explains wrong input."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable

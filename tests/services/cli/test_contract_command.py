@@ -1,7 +1,5 @@
 """`gig contract export` writes a contract that protobuf tools load alone, and that describes the same messages."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Commands that read a damaged log end with one line that names the event and says what to do."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

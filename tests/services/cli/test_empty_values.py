@@ -1,7 +1,5 @@
 """An unset shell variable never widens a command: every option and argument but free text rejects an empty value."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Commands end with one sentence for failures that users can fix, and with a traceback for all others."""
 
-from __future__ import annotations
-
 import asyncpg
 import pytest
 import typer

@@ -1,7 +1,5 @@
 """`gig init` writes a folder that is valid for any replies, and commands read their settings from it."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from pathlib import Path

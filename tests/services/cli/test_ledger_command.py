@@ -1,7 +1,5 @@
 """`gig ledger check` accepts a valid log, and names the wrong amount in a forged one."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

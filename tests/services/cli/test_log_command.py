@@ -1,7 +1,5 @@
 """`gig log check`, `audit` and pseudonymised exports, on logs made by the Market and damaged by hand."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """`gig measures` prints every measure of a log, and their documentation."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import datetime

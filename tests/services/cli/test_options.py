@@ -1,7 +1,5 @@
 """Each setting is declared once, and every command that uses it has the same option for it."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The printed policy preview uses couriers' names and the market's time zone."""
 
-from __future__ import annotations
-
 from zoneinfo import ZoneInfo
 
 from gig.v1 import pb

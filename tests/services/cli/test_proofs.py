@@ -1,7 +1,5 @@
 """Commands compare a log with checkpoints and receipts, and say what they have not proved."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable

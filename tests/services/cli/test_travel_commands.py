@@ -1,7 +1,5 @@
 """`gig travel` fits models to the trips of a log, prints text or JSON, and refuses logs without trips."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`gig zones check` reports the same faults as `gig serve --zones`, and writes the repaired document."""
 
-from __future__ import annotations
-
 import json
 import logging
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Metrics of a worker's markets."""
 
-from __future__ import annotations
-
 from prometheus_client import CollectorRegistry
 
 from gig.v1 import pb

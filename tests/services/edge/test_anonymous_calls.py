@@ -1,7 +1,5 @@
 """Health and reflection need no token: each address has a limit, and only small messages are decoded."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path

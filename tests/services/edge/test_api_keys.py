@@ -1,7 +1,5 @@
 """Keys of shops and of couriers' trackers, through both ports of an edge."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """Expensive calls wait in bulkheads, where no caller can take the places of others."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """The edge hands only valid messages of a courier's stream to the worker, and refuses the others by their numbers."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import product
 from typing import Any

@@ -1,7 +1,5 @@
 """A long call is answered before its caller's deadline, with advice."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Silent connections are closed when a new one needs the place, and always after a time limit."""
 
-from __future__ import annotations
-
 import asyncio
 import resource
 import socket

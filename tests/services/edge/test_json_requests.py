@@ -1,7 +1,5 @@
 """Every JSON field is used or rejected, and no value is guessed."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import suppress

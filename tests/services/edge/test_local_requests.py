@@ -1,7 +1,5 @@
 """What is open on a local server stays closed to requests from elsewhere, and plain text stays on this machine."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

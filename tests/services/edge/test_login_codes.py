@@ -1,7 +1,5 @@
 """A one-time code can be exchanged for its token once, within a few minutes."""
 
-from __future__ import annotations
-
 from services.edge.sessions.sign_in import CODE_LENGTH, CODE_LIFETIME_S, MAX_CODES, LoginCodes
 
 

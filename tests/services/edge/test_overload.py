@@ -1,7 +1,5 @@
 """An edge measures how long calls queue, sheds quotes first, and resumes streams a few at a time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
 from typing import Any
@@ -87,7 +85,7 @@ class SlowWorker:
         self.opening -= 1
         self.opened.put_nowait(None)
 
-    async def stream(self, _call: Call[Any]) -> AsyncGenerator[bytes, None]:
+    async def stream(self, _call: Call[Any]) -> AsyncGenerator[bytes]:
         await self.welcome()
         yield b"state"
         await self.lost.wait()

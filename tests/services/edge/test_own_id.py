@@ -1,7 +1,5 @@
 """Clients and couriers may omit their own ID wherever a method requires it."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

@@ -1,7 +1,5 @@
 """The server accepts the tokens of an identity provider, follows its keys, and outlasts its failures."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json
@@ -68,7 +66,7 @@ async def test_a_providers_token_names_a_person_with_roles_a_device_and_a_time(i
 async def test_a_provider_may_sign_with_a_longer_hash_or_a_newer_name(idp, tokens, algorithm, key) -> None:
     idp.keys = [jwt.get_algorithm_by_name(algorithm).to_jwk(key.public_key(), as_dict=True) | {"alg": algorithm}]
     claims = jwt.decode(idp.token(), options={"verify_signature": False})
-    assert (await tokens.verify_token(jwt.encode(claims, key, algorithm))).person_id == "ann"
+    assert (await tokens.verify_token(jwt.encode(claims, jwt.Key.load(key, algorithm)))).person_id == "ann"
 
 
 async def test_a_key_checks_only_the_algorithm_that_it_names(idp, tokens) -> None:

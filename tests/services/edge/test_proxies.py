@@ -1,7 +1,5 @@
 """Limits by address count the callers behind a proxy one by one, and callers cannot choose their address."""
 
-from __future__ import annotations
-
 import pytest
 from aiohttp import web
 from aiohttp.test_utils import make_mocked_request

@@ -1,7 +1,5 @@
 """A stream over HTTP ends when its client does not read it, and when the server stops."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 

@@ -1,7 +1,5 @@
 """A person with several roles may do what any of these roles may, and nothing else."""
 
-from __future__ import annotations
-
 from google.protobuf.empty_pb2 import Empty
 from hypothesis import given
 from hypothesis import strategies as st

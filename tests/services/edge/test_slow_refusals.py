@@ -1,7 +1,5 @@
 """Refusals include a pause, and the number of pausing calls is limited."""
 
-from __future__ import annotations
-
 import asyncio
 
 from services.edge.limits.limits import SlowRefusals

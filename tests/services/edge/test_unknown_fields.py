@@ -1,7 +1,5 @@
 """Only what the contract has passes the edge, and only that stays on a log."""
 
-from __future__ import annotations
-
 import hashlib
 
 from google.protobuf.message import Message

@@ -1,7 +1,5 @@
 """Events that leave a market hold no texts of people, no request and no exact position."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.log.feed_events import FeedRedaction

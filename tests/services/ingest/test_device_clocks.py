@@ -1,7 +1,5 @@
 """The server knows when a position was taken, even if the clock of the phone is wrong."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Invalid positions of a location batch are refused by index, and all others are used."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import numpy as np

@@ -1,7 +1,5 @@
 """ETAs, queue positions and pay withstand GPS jitter, gaps, detours and inaccurate fixes."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import math

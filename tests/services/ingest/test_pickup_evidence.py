@@ -1,7 +1,5 @@
 """At a pickup or a rank, only what usable GPS fixes support earns money or a turn. Silence alone costs nothing."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """An open stream or a call keeps a courier online, but does not refresh an old position."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from google.protobuf.duration_pb2 import Duration

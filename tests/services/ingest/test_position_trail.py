@@ -1,7 +1,5 @@
 """The trail keeps recent positions of couriers in bounded memory, in any order of arrival."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from hypothesis import given

@@ -1,7 +1,5 @@
 """Local clusters use the nats-server on PATH, the system's or the installed one, unless it is too old."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

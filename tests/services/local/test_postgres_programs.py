@@ -1,7 +1,5 @@
 """The server starts the right one of the PostgreSQL versions on a machine, or says how to get it."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

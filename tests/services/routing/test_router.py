@@ -1,7 +1,5 @@
 """A router finds out the kind of its server, keeps its answers, and stops asking it while it fails."""
 
-from __future__ import annotations
-
 import asyncio
 from math import inf
 

@@ -1,7 +1,5 @@
 """A market's clock ignores changes of the system clock, and reports the skew."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Processes of a cluster have the settings of the server and those of NATS, which `gig serve` does not take."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Outside callers cannot flood the server's log, and errors of libraries reveal no personal data."""
 
-from __future__ import annotations
-
 import logging
 
 import pytest

@@ -1,7 +1,5 @@
 """A process serves one market, several, or those of a file. Errors name the market and the key."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A scrape does not keep the event loop from serving calls."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from importlib.metadata import version

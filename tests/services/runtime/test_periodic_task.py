@@ -1,7 +1,5 @@
 """One timer runs the tasks of all markets, one after another."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

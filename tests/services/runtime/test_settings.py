@@ -1,7 +1,5 @@
 """Settings come from flag, environment, file or default, in that order, and errors name the origin."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

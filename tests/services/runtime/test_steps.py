@@ -1,7 +1,5 @@
 """Long work on the event loop leaves room for calls."""
 
-from __future__ import annotations
-
 import asyncio
 from time import thread_time
 

@@ -1,7 +1,5 @@
 """Fixtures of the tests with a served market."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import datetime

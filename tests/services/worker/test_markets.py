@@ -1,7 +1,5 @@
 """The markets of a process are served independently: one that fails does not affect the others."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import AsyncIterator, Callable, Sequence

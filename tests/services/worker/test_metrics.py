@@ -1,7 +1,5 @@
 """Measures at /metrics are valid for Prometheus, and never describe only a few people."""
 
-from __future__ import annotations
-
 import pytest
 from prometheus_client import CollectorRegistry
 from prometheus_client.exposition import generate_latest as text_format

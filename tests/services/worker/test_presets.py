@@ -1,7 +1,5 @@
 """A server offers the presets for real markets, and refuses a policy that reads degrees as metres."""
 
-from __future__ import annotations
-
 import grpc
 import pytest
 

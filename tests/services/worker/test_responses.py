@@ -1,7 +1,5 @@
 """Each amount in a response of any method is sent with the digits of its currency."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

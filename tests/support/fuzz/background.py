@@ -1,7 +1,5 @@
 """Valid traffic beside a fuzz run: the simulated city, with couriers who accept every offer and arrive at once."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import Iterator

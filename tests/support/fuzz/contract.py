@@ -1,7 +1,5 @@
 """Hypothesis strategies for any message of the contract, derived from its descriptor and its protovalidate rules."""
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Hypothesis strategies that damage a valid file: its raw bytes, or single values, so that parsing gets further."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import json

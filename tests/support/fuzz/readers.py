@@ -1,7 +1,5 @@
 """All file readers, each with valid sample files and the errors that it may raise."""
 
-from __future__ import annotations
-
 import gzip
 import json
 from collections.abc import Callable, Mapping

@@ -3,8 +3,6 @@
 New methods and fields need no code here, unless a rule between fields makes the market refuse nearly all requests.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import random

@@ -1,7 +1,5 @@
 """Valid sample files for every reader."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import json

@@ -1,7 +1,5 @@
 """Check that the jobs, couriers and offers of a market refer to one another."""
 
-from __future__ import annotations
-
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.lifecycle import HELD, OFFERED, QUEUED

@@ -1,7 +1,5 @@
 """Quote, accept and answer changes of a job."""
 
-from __future__ import annotations
-
 from dispatcher.core.commands import Command, PositionUpdate
 from dispatcher.market.job_model.stops import get_order_fields, get_route
 from gig.v1 import pb

@@ -1,7 +1,5 @@
 """Markets that make offers for shared vehicles, in waves or by the queue of a zone, and why one makes none."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from dispatcher.core import commands

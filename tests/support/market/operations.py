@@ -1,7 +1,5 @@
 """What operators do to a market: assign a job, restrict a courier."""
 
-from __future__ import annotations
-
 from dispatcher.core.commands import Command, PositionUpdate
 from dispatcher.market import queries
 from gig.v1 import pb

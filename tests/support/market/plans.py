@@ -1,7 +1,5 @@
 """Markets in which a courier's next plan depends on their present one."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import numpy as np

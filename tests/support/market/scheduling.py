@@ -1,7 +1,5 @@
 """Markets with reservations and series of jobs."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from zoneinfo import ZoneInfo
 

@@ -4,8 +4,6 @@ The market is on Tehran's time, whose offset has a half hour, and whose clocks c
 March 2021 (even seeds), and back in September 2020 (odd seeds). The week ends in the middle of the day.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime
 from functools import cache

@@ -4,8 +4,6 @@ Simulated couriers note their steps when they happen, whenever they report them.
 such as offers, prices and postings, comes from the log.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Check the accruals of any log against its ledger and its market."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

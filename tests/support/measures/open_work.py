@@ -1,7 +1,5 @@
 """What has been earned but not posted, from the offers in a log and from the market's own pay floor rules."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 Choose a part of the day with ``select_period`` or ``select_window``. ``MEASURES`` has a function of it for each slug.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Replayed mornings on which hourly earnings are hard to chart, and their true earnings in hindsight."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta

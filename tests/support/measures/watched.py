@@ -1,7 +1,5 @@
 """A market with the measures that its server would keep."""
 
-from __future__ import annotations
-
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.messages import copy_message

@@ -4,8 +4,6 @@ Couriers have other destinations, end their shifts, carry riders or parcels, wai
 declined. For some jobs, all of the nearest couriers are ineligible, and an eligible one is further away.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from geo.travel.models import StraightLine

@@ -1,7 +1,5 @@
 """Drive a route stop by stop, in plain Python. This module checks ``matching``, so it shares no code with it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from math import asin, cos, inf, isnan, radians, sin, sqrt
 from typing import Any

@@ -4,8 +4,6 @@ The same seed gives the same round. No route has more than MAX_STOPS stops, so t
 orders.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import accumulate
 from typing import Any

@@ -3,8 +3,6 @@
 This module checks ``matching``, so it shares no code with it and reads only the columns of a problem.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from itertools import combinations, permutations

@@ -32,8 +32,6 @@ travel roads` for cars, on ``StreetMap().grid(3)``).
 From 0.5.0 on, backup-folders.txt contained an absolute path, so it was removed from the archives and the manifests.
 """
 
-from __future__ import annotations
-
 import gzip
 from pathlib import Path
 

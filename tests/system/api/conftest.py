@@ -1,7 +1,5 @@
 """A server that all tests share. Its market clock runs 30 times as fast, so that time-outs pass quickly."""
 
-from __future__ import annotations
-
 import itertools
 import shutil
 from collections.abc import AsyncIterator, Callable

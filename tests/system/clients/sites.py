@@ -1,7 +1,5 @@
 """Serve a folder to a browser, as the site of an app does."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial

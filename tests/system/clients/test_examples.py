@@ -1,7 +1,5 @@
 """The examples in JavaScript work as their README files say, and the steps of a job fit on one page."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """The clients that Node.js and browsers commonly use load the exported contract, and order and cancel a ride."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Calls go through an edge to a worker: also over HTTP, and with a span in both if a collector is named."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

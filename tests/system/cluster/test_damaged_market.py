@@ -1,7 +1,5 @@
 """One market of a worker has a damaged log."""
 
-from __future__ import annotations
-
 import json
 
 import asyncpg

@@ -1,7 +1,5 @@
 """A local cluster that gets stuck says what it was waiting for."""
 
-from __future__ import annotations
-
 import pytest
 
 from load_tests.load_generator.processes import cluster as local_cluster

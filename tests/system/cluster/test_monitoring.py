@@ -1,7 +1,5 @@
 """`gig observe` finds and reads all processes of a cluster through one edge."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """A whole cluster continues after the promotion of a replica that lags, and does not return to the old primary."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, aclosing

@@ -1,7 +1,5 @@
 """An experiment on a Ray cluster gives the results of one machine, even if a node is killed."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

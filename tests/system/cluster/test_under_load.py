@@ -3,8 +3,6 @@
 All tests use one cluster under load. At the end, its logs must hold everything that was acknowledged.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -1,7 +1,5 @@
 """Only the worker that serves a market delivers its webhooks, and a standby continues them."""
 
-from __future__ import annotations
-
 from gig.client import AsyncOperatorClient
 from gig.v1 import pb
 from load_tests.load_generator.processes.cluster import running_cluster

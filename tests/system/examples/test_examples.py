@@ -1,7 +1,5 @@
 """Each program of examples/ does what its docstring promises, against a real server."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

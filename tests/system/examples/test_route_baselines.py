@@ -1,7 +1,5 @@
 """The comparison with VROOM agrees with a hand calculation."""
 
-from __future__ import annotations
-
 import runpy
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A busy server that tests disturb. Afterwards, `gig log check` compares its log with all acknowledgements."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """The system clock of a running market jumps forward and back. Market time continues without a jump."""
 
-from __future__ import annotations
-
 import itertools
 import shutil
 from collections.abc import Iterator

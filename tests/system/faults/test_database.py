@@ -1,7 +1,5 @@
 """A running market loses its database: clients are asked to retry, and nothing is lost."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """A crash of PostgreSQL takes nothing from the tables, so a market need not stop again to repair them."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

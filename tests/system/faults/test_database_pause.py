@@ -1,7 +1,5 @@
 """A market outlasts a pause of PostgreSQL, and never mistakes it for a takeover."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """On a full disk, the server acknowledges only what is durable."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import subprocess

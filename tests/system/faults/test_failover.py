@@ -1,7 +1,5 @@
 """A replica of the database is promoted: the market goes on there, and reports what the replica lacked."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """A job, courier, deadline or event that makes the market's code fail does not keep the others from being served."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

@@ -1,7 +1,5 @@
 """After kill -9 under load, the log holds each acknowledged call once."""
 
-from __future__ import annotations
-
 from load_tests.benchmarks.crash import LIVE_JOBS, run
 
 # The second kill meets a market that was loaded from its log; further ones repeat it.

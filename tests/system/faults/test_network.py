@@ -1,7 +1,5 @@
 """Phones vanish and come back, and messages arrive twice, late or in another order. Nothing is lost or doubled."""
 
-from __future__ import annotations
-
 import asyncio
 
 import grpc

@@ -1,7 +1,5 @@
 """One server writes a market. A second one is refused, or takes over, and the first one then stops at once."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -1,7 +1,5 @@
 """A market survives killed processes, and its logs, metrics and errors contain no personal data."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """A server serves a log of an older version with values that are invalid today, also after a restart."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import re

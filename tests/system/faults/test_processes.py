@@ -1,7 +1,5 @@
 """Under load, solvers are killed, PostgreSQL restarts and commits slowly, and a server hands over to its successor."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """A server with real OSRM: it prices by its routes, draws them, and loses no job when OSRM is killed or frozen."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

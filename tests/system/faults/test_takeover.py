@@ -1,7 +1,5 @@
 """A server is killed while it writes: the process that follows its market has every job that was acknowledged."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math

@@ -1,7 +1,5 @@
 """A connection to NATS with the permissions of the feed, and a log with all common kinds of events."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

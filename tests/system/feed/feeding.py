@@ -1,7 +1,5 @@
 """Publish logs to the stream, and read them from it."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import AsyncIterator, Sequence

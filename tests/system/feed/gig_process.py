@@ -1,7 +1,5 @@
 """Run `gig feed run` as a process that a test can kill."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import signal

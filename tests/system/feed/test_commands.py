@@ -1,7 +1,5 @@
 """Commands that use NATS say which user they need."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The feed publishes every event of every market in order, also after a crash, and nothing that names a person."""
 
-from __future__ import annotations
-
 import json
 
 import asyncpg

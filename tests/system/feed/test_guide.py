@@ -1,7 +1,5 @@
 """The examples of the guide about the change feed work, and its table lists every kind of event."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

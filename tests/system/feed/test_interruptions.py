@@ -1,7 +1,5 @@
 """The feed continues by itself after a restart of NATS and after a restore of a market."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator
 from contextlib import aclosing

@@ -1,7 +1,5 @@
 """The process of the feed loses no event when it is killed, and ends in order when asked."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 

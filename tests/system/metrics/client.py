@@ -1,7 +1,5 @@
 """Ask a Prometheus on this machine."""
 
-from __future__ import annotations
-
 import base64
 import json
 import subprocess

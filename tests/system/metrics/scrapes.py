@@ -1,7 +1,5 @@
 """What Prometheus would read from a server that writes a log."""
 
-from __future__ import annotations
-
 import json
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence

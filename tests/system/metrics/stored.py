@@ -1,7 +1,5 @@
 """The dashboards as Grafana gets them: the stored JSON."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The curves of the pages, from a real Prometheus that holds samples whose true values are known."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import time

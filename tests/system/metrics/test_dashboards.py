@@ -4,8 +4,6 @@ The measures come from a fixed log, and the other metrics from a server. promtoo
 runs the rules and the queries. So no result depends on the moments at which a Prometheus scrapes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -1,7 +1,5 @@
 """A server keeps its own Prometheus running, ends it, and says why it has none."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -1,7 +1,5 @@
 """`gig observe` always stops its Prometheus, and reports in one line why it cannot start."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal

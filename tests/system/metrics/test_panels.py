@@ -1,7 +1,5 @@
 """The stored dashboards read at a glance, and their queries give known values. promtool runs the queries."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """A real Prometheus holds the samples of a generated day, and the dashboards' queries agree with the oracle."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from copy import copy

@@ -1,7 +1,5 @@
 """Recording rules compute the expected values, and each alert fires at its threshold. promtool runs these tests."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Every share on a dashboard stays between 0 and 100 %, even over the shortest windows of a busy market."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from math import isnan

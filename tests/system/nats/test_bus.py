@@ -1,7 +1,5 @@
 """The bus keeps its promises, in memory and over NATS."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack

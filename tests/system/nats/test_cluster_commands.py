@@ -1,7 +1,5 @@
 """`gig cluster` says what is wrong with the names that it gets."""
 
-from __future__ import annotations
-
 import pytest
 from typer.testing import CliRunner
 

@@ -1,7 +1,5 @@
 """A process stays connected to NATS while one server runs, and a refused connection says what to correct."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re

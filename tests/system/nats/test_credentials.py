@@ -1,7 +1,5 @@
 """A credentials file identifies a process to NATS servers that use accounts."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -1,7 +1,5 @@
 """An installation of nats-server is complete or absent, and an error says why. The mirror is a folder of this test."""
 
-from __future__ import annotations
-
 import hashlib
 import lzma
 import subprocess

@@ -1,7 +1,5 @@
 """Each kind of process can do its work on the NATS servers with deploy/nats/permissions.conf, and nothing else."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterator

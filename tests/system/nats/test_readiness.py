@@ -1,7 +1,5 @@
 """A worker is ready once another one with the same markets can end without an interruption."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

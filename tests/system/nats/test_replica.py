@@ -1,7 +1,5 @@
 """A worker takes a market by force only from the last worker that has served it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack

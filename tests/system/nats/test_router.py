@@ -1,7 +1,5 @@
 """An edge holds the calls of markets that start or load, and sends lost calls again."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack

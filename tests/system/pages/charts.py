@@ -1,7 +1,5 @@
 """Read a page's charts and dashboards in the browser."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from playwright.async_api import Locator, Page

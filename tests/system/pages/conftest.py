@@ -1,7 +1,5 @@
 """A real server for a small city, and a real browser that shows its pages."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 from collections.abc import AsyncIterator, Callable

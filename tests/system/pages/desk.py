@@ -1,7 +1,5 @@
 """A server whose operators work at the desk, with couriers whom the tests play."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import AsyncIterator

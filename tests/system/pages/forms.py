@@ -1,7 +1,5 @@
 """A small market for tests of forms: one finished ride per test, and a network that can lose a response."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import count
 

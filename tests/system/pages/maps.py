@@ -1,7 +1,5 @@
 """What the map of the desk draws, as MapLibre reports it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from playwright.async_api import Page

@@ -1,7 +1,5 @@
 """What people do on the pages of a market from `gig init`: order, invite, and read the month's files."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

@@ -1,7 +1,5 @@
 """A courier with a phone: a browser with a small screen and emulated positions, on the page /courier."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

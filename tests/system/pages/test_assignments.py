@@ -1,7 +1,5 @@
 """The desk invites a courier who is paid by the hour, and assigns what the market proposes."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

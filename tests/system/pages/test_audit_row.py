@@ -1,7 +1,5 @@
 """The dashboard row for the audit result, on a server without Prometheus."""
 
-from __future__ import annotations
-
 import asyncpg
 import pytest
 from playwright.async_api import Browser, expect

@@ -1,7 +1,5 @@
 """An operator's dashboards, from the Prometheus that a server with two markets runs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from datetime import datetime

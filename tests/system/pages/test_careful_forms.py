@@ -1,7 +1,5 @@
 """The forms do what their author saw: they keep other people's changes, read amounts exactly and list consequences."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from datetime import timedelta

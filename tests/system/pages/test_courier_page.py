@@ -1,7 +1,5 @@
 """A courier does a day's work on the page /courier, with and without a network."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import itertools

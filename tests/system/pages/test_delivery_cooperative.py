@@ -1,7 +1,5 @@
 """A courier co-operative runs its first day in browsers, from `gig init` to the settled month, without a token."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from datetime import datetime

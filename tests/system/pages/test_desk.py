@@ -1,7 +1,5 @@
 """The desk shows a small market on one screen, and an operator assigns its jobs with the pointer or the keyboard."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Operators find jobs and couriers at the desk and intervene, and couriers notice it at once."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

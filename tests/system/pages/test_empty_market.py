@@ -1,7 +1,5 @@
 """What the pages do without any traffic: format values, ask for a sign-in, and report a lost server."""
 
-from __future__ import annotations
-
 import random
 import struct
 from collections.abc import AsyncIterator

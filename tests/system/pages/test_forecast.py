@@ -1,7 +1,5 @@
 """Operators see the next week at the desk. Free couriers get advice on their page."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

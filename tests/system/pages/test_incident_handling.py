@@ -1,7 +1,5 @@
 """At night everything fails at once, and an operator resolves it from the desk alone."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterator

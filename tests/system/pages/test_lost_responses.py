@@ -1,7 +1,5 @@
 """Every form that loses a response keeps its request ID across edits, and then shows what its first attempt did."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """On a server with several markets, the viewer chooses one by its name, and the address keeps the choice."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """An operator gives a client a tariff, reads the month on the desk, exports it and settles it."""
 
-from __future__ import annotations
-
 import csv
 import io
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Shops and operators enter and import orders in a real browser."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import re

@@ -1,7 +1,5 @@
 """The desk previews a pay cut before publishing it, and a courier then sees what it means for them."""
 
-from __future__ import annotations
-
 from playwright.async_api import Browser, expect
 
 from gig.client import AsyncOperatorClient

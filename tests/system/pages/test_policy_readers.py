@@ -1,7 +1,5 @@
 """Couriers and representatives read the policy and its announced changes, and download their documents."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import AsyncIterator

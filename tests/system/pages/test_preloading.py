@@ -1,7 +1,5 @@
 """Browsers load all modules of a page at once."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

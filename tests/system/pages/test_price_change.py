@@ -1,7 +1,5 @@
 """The Overview and the courier's own page show what a pay cut did to the same jobs."""
 
-from __future__ import annotations
-
 from playwright.async_api import Browser, expect
 
 from load_tests.load_generator.demo import staging

@@ -1,7 +1,5 @@
 """A courier's phone and a witness notice a rewritten log, and nothing that an honest operator does."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

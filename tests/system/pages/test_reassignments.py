@@ -1,7 +1,5 @@
 """The desk settles what goes wrong in a day, and no page shows an internal id meanwhile."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """After a restore, couriers keep their receipts, and their pages and a witness say what has happened."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """The worker's page translates a review, except for the reviewer's own words."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

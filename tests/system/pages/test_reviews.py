@@ -1,7 +1,5 @@
 """Riders and couriers take their cases to a reviewer from their own pages."""
 
-from __future__ import annotations
-
 import re
 from urllib.parse import urljoin
 

@@ -1,7 +1,5 @@
 """An operator pins tomorrow's parcels and a series to an employee, and both see the run."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """The phone and the desk name the stops of a job, and offer the same choices after nobody was there."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import re

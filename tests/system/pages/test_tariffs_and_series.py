@@ -1,7 +1,5 @@
 """The desk edits the tariff of a market without surge. Shops and the desk manage recurring orders."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from datetime import timedelta

@@ -3,8 +3,6 @@
 The market's clock moves only when the test moves it, so neither the real time nor the machine's speed matters.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import AsyncIterator

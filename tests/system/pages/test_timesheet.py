@@ -1,7 +1,5 @@
 """A courier takes a break, an operator corrects the shift, and the courier contests that."""
 
-from __future__ import annotations
-
 import asyncpg
 from playwright.async_api import Browser, expect
 

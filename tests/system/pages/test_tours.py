@@ -1,7 +1,5 @@
 """An operator gives a planned tour to a courier, who takes it from the shop with a few taps."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """A recipient follows a delivery and a rider a ride on a phone, on a server that shows nothing else without a token."""
 
-from __future__ import annotations
-
 import re
 import struct
 from urllib.parse import urljoin

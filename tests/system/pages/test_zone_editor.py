@@ -1,7 +1,5 @@
 """Operators draw zones on the map, check them, and publish them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 

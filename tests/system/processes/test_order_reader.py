@@ -1,7 +1,5 @@
 """A file that is expensive to read costs the server no more than a time limit."""
 
-from __future__ import annotations
-
 import io
 import zipfile
 from contextlib import closing

@@ -1,7 +1,5 @@
 """An installation of PostgreSQL is complete or absent, and knows its place. The channel is a folder of this test."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

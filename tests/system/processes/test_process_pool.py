@@ -1,7 +1,5 @@
 """The processes of a pool end with its `with` block and with their parent, even if they are busy."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal

@@ -1,7 +1,5 @@
 """An operator serves their own matcher. Decisions name it, and the market goes on if it fails."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import AsyncIterator

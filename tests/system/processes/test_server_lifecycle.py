@@ -1,7 +1,5 @@
 """The server starts, stops in order, and leaves a log that gives the same market again."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """Solver processes give the same answer as a local call. One that fails is replaced."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

@@ -1,7 +1,5 @@
 """Background work runs at a low priority, and leaves no process behind."""
 
-from __future__ import annotations
-
 import asyncio
 import multiprocessing
 import os

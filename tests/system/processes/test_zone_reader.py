@@ -1,7 +1,5 @@
 """Reading a zone document never holds up other publications for long."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.errors import ZonesInvalid

@@ -1,7 +1,5 @@
 """A server with a prepared map finds addresses for commands and over HTTP, and logs no search."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

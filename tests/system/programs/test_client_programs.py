@@ -1,7 +1,5 @@
 """Programs without an event loop: they end when they are done, and a fork is explained."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

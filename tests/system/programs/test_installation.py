@@ -1,7 +1,5 @@
 """`make` installs from where pip would."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """One server with several markets: each call reaches its own, and all logs stay intact."""
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """A folder from `gig init` serves a market, and nobody needs an option or a token."""
 
-from __future__ import annotations
-
 import json
 
 import aiohttp

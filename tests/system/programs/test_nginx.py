@@ -1,7 +1,5 @@
 """Streams and their heartbeats pass through nginx with the configuration in deploy/server."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -1,7 +1,5 @@
 """Connections to a database behind PgBouncer."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The server works without the APIs that only Linux has."""
 
-from __future__ import annotations
-
 import aiohttp
 import pytest
 

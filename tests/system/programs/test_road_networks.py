@@ -1,7 +1,5 @@
 """`gig travel roads` prepares extracts with real OSRM, and its tables follow the rules of their streets."""
 
-from __future__ import annotations
-
 import bz2
 import fcntl
 import gzip

@@ -1,7 +1,5 @@
 """The project's scripts run, and other programs and processes accept what it gives them."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

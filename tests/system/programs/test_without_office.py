@@ -1,7 +1,5 @@
 """The dispatch backend works without the office package and the libraries that only the office uses."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A market survives the loss of its folder."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

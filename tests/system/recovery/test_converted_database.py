@@ -1,7 +1,5 @@
 """A database that version 0.3.0 converted from an earlier form is served, and its open jobs end as they would have."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator

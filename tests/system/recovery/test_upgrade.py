@@ -1,7 +1,5 @@
 """Data directories and backups of released versions keep working. An older database is refused, and left as it is."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """The audit finds each shipped practice in a replay of the real market."""
 
-from __future__ import annotations
-
 import pytest
 
 from examples.studies import audit

@@ -1,7 +1,5 @@
 """A calibration to a month of New York's green taxis holds on days that it has not seen."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Whole recorded days of deliveries with few couriers are solved at least as well as by a published dispatcher."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Experiments are repeatable, continue after an interruption, and compare policies with common random numbers."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -1,7 +1,5 @@
 """`gig load` plays a trace against a server, and checks the log at the end."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

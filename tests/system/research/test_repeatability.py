@@ -1,7 +1,5 @@
 """A replay depends on its seed, and not on the process that runs it."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

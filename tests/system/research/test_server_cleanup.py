@@ -1,7 +1,5 @@
 """A command stops its server, however the command ends."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal

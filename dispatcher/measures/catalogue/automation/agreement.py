@@ -1,7 +1,5 @@
 """Inter-rater agreement between reviewers of the same contested decision."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 

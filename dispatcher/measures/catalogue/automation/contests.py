@@ -1,7 +1,5 @@
 """Contested decisions and their review outcomes."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from datetime import date, timedelta

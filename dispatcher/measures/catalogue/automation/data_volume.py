@@ -1,7 +1,5 @@
 """How much courier location data has been logged, and how old it is."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from dispatcher.core.times import SECOND

@@ -1,7 +1,5 @@
 """Who makes decisions about people, and how many of those decisions are fully explained."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Accuracy of the ETAs and promised arrival times given to clients."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from dispatcher.core.times import SECOND

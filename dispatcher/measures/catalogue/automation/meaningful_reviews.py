@@ -1,7 +1,5 @@
 """Whether reviewers examine the evidence or merely rubber-stamp decisions."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from dispatcher.core.times import SECOND, duration_us

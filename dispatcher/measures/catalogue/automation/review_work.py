@@ -1,7 +1,5 @@
 """Reviewer workload and pay."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from dispatcher.core.times import SECOND, duration_us

@@ -1,7 +1,5 @@
 """Courier churn, grouped by the event that preceded it."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Lockouts, where a courier cannot go online because their account has been restricted or ended."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """How often couriers follow nudges about surge or where to wait, and what they earn afterwards."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 

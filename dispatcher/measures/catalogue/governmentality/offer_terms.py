@@ -1,7 +1,5 @@
 """What an offer tells the courier, and how long they have to respond."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from dispatcher.core.times import SECOND

@@ -1,7 +1,5 @@
 """Offer outcomes and offer frequency."""
 
-from __future__ import annotations
-
 from dispatcher.core.times import HOUR_US
 from dispatcher.measures.accumulators import ratio
 from dispatcher.measures.declaration import (

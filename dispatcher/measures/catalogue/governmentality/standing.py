@@ -1,7 +1,5 @@
 """Account standing, and how often rules and humans change it."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 

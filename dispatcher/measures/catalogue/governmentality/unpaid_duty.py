@@ -1,7 +1,5 @@
 """Unpaid courier time caused by the platform or its clients."""
 
-from __future__ import annotations
-
 from dispatcher.core.times import SECOND
 from dispatcher.measures.accumulators import ratio
 from dispatcher.measures.declaration import Family, Value, Values, gauge, measure, to_samples

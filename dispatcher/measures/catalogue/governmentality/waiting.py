@@ -1,7 +1,5 @@
 """Courier idle time and shift length."""
 
-from __future__ import annotations
-
 from dispatcher.measures.accumulators import summarise_histogram
 from dispatcher.measures.declaration import Family, Samples, Value, counter, measure
 from dispatcher.measures.reading import Reading

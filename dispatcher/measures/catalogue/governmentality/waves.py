@@ -1,7 +1,5 @@
 """The trade-off in offering a job to several couriers at once: faster acceptance, but wasted time for the others."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from dispatcher.core.times import SECOND, timestamp_us

@@ -1,7 +1,5 @@
 """How couriers spend their online time, and how much of it is paid."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from dispatcher.core.times import SECOND

@@ -1,7 +1,5 @@
 """Deadhead: the distance couriers drive with no passenger or delivery on board."""
 
-from __future__ import annotations
-
 from dispatcher.measures.accumulators import ratio
 from dispatcher.measures.declaration import Family, Value, counter, measure, to_multilabel_samples
 from dispatcher.measures.reading import Reading

@@ -1,7 +1,5 @@
 """Courier earnings per online hour and per engaged hour."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import numpy as np

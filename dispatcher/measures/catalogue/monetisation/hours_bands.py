@@ -5,8 +5,6 @@ in releases, each of which adds the work of at least ten couriers to every serie
 the event log alone, so that a restart or a standby cannot produce two versions that differ by one person.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Sequence

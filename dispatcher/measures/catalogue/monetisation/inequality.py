@@ -1,7 +1,5 @@
 """Earnings inequality among couriers."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from dispatcher.measures.declaration import Family, Period, Value, gauge, measure, to_sample

@@ -1,7 +1,5 @@
 """How well a job's duration and distance predict its pay (R²)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from dispatcher.core.times import SECOND

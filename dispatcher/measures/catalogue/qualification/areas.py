@@ -1,7 +1,5 @@
 """Differences in service and pay between areas."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from dispatcher.core.times import HOUR_US

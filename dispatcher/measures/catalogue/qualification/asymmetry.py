@@ -1,7 +1,5 @@
 """Whether ratings have more consequences for couriers than for clients."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 

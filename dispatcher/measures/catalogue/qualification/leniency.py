@@ -1,7 +1,5 @@
 """Rater leniency, and how much correcting for it changes scores."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Rating volume, rating inflation and excluded ratings."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from math import log2

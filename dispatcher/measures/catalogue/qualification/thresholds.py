@@ -1,7 +1,5 @@
 """Courier scores, and how close they are to the thresholds that trigger a standing change."""
 
-from __future__ import annotations
-
 from math import isnan, nan
 
 import numpy as np

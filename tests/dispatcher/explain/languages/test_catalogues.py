@@ -1,7 +1,5 @@
 """Catalogues are complete, and follow their sources."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest
@@ -9,6 +7,7 @@ import pytest
 from dispatcher.languages import Catalogue
 from dispatcher.languages.extraction import find_catalogues, find_violations, update
 
+HEADER = 'msgid ""\nmsgstr "Plural-Forms: nplurals=2; plural=(n > 1);\\n"\n\n'
 JOBS = 'msgid "{count} job"\nmsgid_plural "{count} jobs"\nmsgstr[0] "{count} course"\nmsgstr[1] "{count} courses"\n'
 HELLO = 'msgid "Hello, {name}"\nmsgstr "Bonjour, {name}"\n'
 
@@ -19,7 +18,7 @@ def catalogue(tmp_path: Path) -> Catalogue:
     (tmp_path / "page.html").write_text('{{ gettext("Hello, {name}", name=name) }}\n')
     (tmp_path / "sources.toml").write_text('"*.py" = "python"\n"*.html" = "jinja2"\n')
     for code in ("fr", "de"):
-        (tmp_path / f"{code}.po").write_text(f"{JOBS}\n{HELLO}")
+        (tmp_path / f"{code}.po").write_text(f"{HEADER}{JOBS}\n{HELLO}")
     return Catalogue(tmp_path)
 
 
@@ -54,7 +53,7 @@ def test_an_updated_catalogue_translates_with_the_plural_rule_of_its_language(ca
     ],
 )
 def test_a_wrong_translation_is_reported(catalogue: Catalogue, content: str, fault: str) -> None:
-    catalogue.path("fr").write_text(content)
+    catalogue.path("fr").write_text(HEADER + content)
     [found] = find_violations(catalogue)
     assert fault in found
 

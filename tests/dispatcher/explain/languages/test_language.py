@@ -1,7 +1,5 @@
 """Formats of each language, and the choice of one."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from decimal import Decimal
 

@@ -1,7 +1,5 @@
 """Every event in the history of a job or courier has a sentence."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

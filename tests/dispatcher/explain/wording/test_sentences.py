@@ -1,7 +1,5 @@
 """The market's sentences in French and German say the same as in English, with the same numbers."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """A picked-up delivery under a policy with a follow-up, and the cash that it books."""
 
-from __future__ import annotations
-
 from dispatcher import policy
 from dispatcher.ledger.accounts import CASH_ON_DELIVERY
 from gig.v1 import pb

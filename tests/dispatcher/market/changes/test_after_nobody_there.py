@@ -1,7 +1,5 @@
 """After nobody was there, desk and phone can each correct the address, deliver after all, return, or end the job."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import nullcontext
 

@@ -1,7 +1,5 @@
 """Changes of jobs together with erasure, reservations and series."""
 
-from __future__ import annotations
-
 from dispatcher.core.commands import Command
 from dispatcher.core.redaction import Erased, iter_person_ids
 from dispatcher.log.privacy.erasure import redact

@@ -1,7 +1,5 @@
 """A change is priced by the difference that it makes, for clients and for operators."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st

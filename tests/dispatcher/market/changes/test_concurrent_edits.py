@@ -1,7 +1,5 @@
 """An edit never undoes a change that its author did not see, and its quote says what else it does."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 import pytest

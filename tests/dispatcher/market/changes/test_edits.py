@@ -1,7 +1,5 @@
 """A change edits a job: what the request leaves out stays, and so does what has happened."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.commands import Command

@@ -1,7 +1,5 @@
 """Nobody at the door: the goods return or get a second attempt, priced and paid."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

@@ -1,7 +1,5 @@
 """A delivery with goods aboard ends only when a person records where they went."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A client changes a placed job: at a known price, and with the courier's consent if it affects the work."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """A stop that stays in a changed job keeps its code, and no other stop gets it."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.errors import WrongState

@@ -1,7 +1,5 @@
 """A shop or an operator sends the whole order as it should be, and only what differs changes."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

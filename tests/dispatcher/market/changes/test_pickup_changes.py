@@ -1,7 +1,5 @@
 """A client moves the pickup of a job or changes its time, until the courier has arrived there."""
 
-from __future__ import annotations
-
 from datetime import UTC
 
 import pytest

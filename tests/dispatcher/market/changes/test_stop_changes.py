@@ -1,7 +1,5 @@
 """An operator corrects a place, and waives a higher fare. The courier never earns less than they accepted."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

@@ -1,7 +1,5 @@
 """What a courier's vehicle carries: by the policy, or by their profile."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """The log stores the offset of a device's clock. It survives snapshots and shifts, and is erased with the courier."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.commands import Command

@@ -1,7 +1,5 @@
 """A shift can end with goods aboard. Their job goes on the next day, and the night costs nothing."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

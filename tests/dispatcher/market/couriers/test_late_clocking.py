@@ -1,7 +1,5 @@
 """Paid time is the time worked, however late the reports of shifts and breaks arrive."""
 
-from __future__ import annotations
-
 from itertools import accumulate
 
 import pytest

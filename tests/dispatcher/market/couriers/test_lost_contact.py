@@ -1,7 +1,5 @@
 """Lost contact after a pickup opens an operator task. Later the job ends, exactly by the policy."""
 
-from __future__ import annotations
-
 import contextlib
 
 import pytest

@@ -1,7 +1,5 @@
 """The market ends a forgotten shift, but never the shift of a courier who is working."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Operators can read the queue of a zone by any valid name of the zone."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

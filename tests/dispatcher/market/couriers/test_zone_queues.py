@@ -1,7 +1,5 @@
 """In a queue zone, the first courier in line gets the first offer. Unanswered offers cost the place."""
 
-from __future__ import annotations
-
 from dataclasses import fields
 
 import numpy as np

@@ -1,7 +1,5 @@
 """What the stateful models of a market share: the harness, and the checks of its log."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection
 from operator import add

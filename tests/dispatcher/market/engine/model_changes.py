@@ -1,7 +1,5 @@
 """Rules and invariants of the stateful models about changes that clients ask for."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import NamedTuple
 

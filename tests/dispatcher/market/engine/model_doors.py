@@ -1,7 +1,5 @@
 """Rules of the stateful model for deliveries at whose doors nobody is: attempts, returns, corrections and handovers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from random import Random

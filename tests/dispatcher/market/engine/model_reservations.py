@@ -1,7 +1,5 @@
 """Rules and invariants of the stateful model about scheduled jobs that couriers reserve."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 

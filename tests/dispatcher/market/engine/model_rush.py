@@ -4,8 +4,6 @@ Hypothesis prefers first choices and tries few rules in one example, so features
 steps by weights instead, and aims them at jobs and offers that exist.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 

@@ -1,7 +1,5 @@
 """Rules and invariants of the stateful models about series of jobs."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from itertools import pairwise
 from zoneinfo import ZoneInfo

@@ -1,7 +1,5 @@
 """Invariants of the stateful model about the stops of a job: they keep what was ordered, and they lead to an end."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 

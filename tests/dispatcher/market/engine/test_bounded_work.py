@@ -3,8 +3,6 @@
 Work is counted in Python function calls and measured legs, so the bounds do not depend on the machine.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

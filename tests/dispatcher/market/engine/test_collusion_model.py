@@ -1,7 +1,5 @@
 """A client and a courier who collude gain no more than the work that positions show, without a human's decision."""
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import cache
 

@@ -1,7 +1,5 @@
 """A rush in which couriers change between pay by the job and by the hour, with breaks, proposals and surcharges."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 

@@ -1,7 +1,5 @@
 """A log with any times that protobuf can hold is folded, and its rounds are decided."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """A market whose people stay the same needs no more memory from day to day."""
 
-from __future__ import annotations
-
 import ctypes
 import gc
 import sys

@@ -1,7 +1,5 @@
 """Caller, method and request_id identify a call. Only a call with the same three repeats it."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Commands on one market: jobs, offers, shifts, cancellations, ratings and policies."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.commands import Command

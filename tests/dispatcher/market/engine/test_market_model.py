@@ -1,7 +1,5 @@
 """A market's invariants hold for any sequence of actions, and its log alone rebuilds it byte for byte."""
 
-from __future__ import annotations
-
 import contextlib
 from collections import Counter
 from itertools import product

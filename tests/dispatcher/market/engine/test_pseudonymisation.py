@@ -1,7 +1,5 @@
 """Erasing a person renames exactly this person: the log equals that of a market that only knew the pseudonym."""
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The scheduler finds what is due, decides it in order, and plans the next round."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Actions of one person never affect others, even if their ids contain each other."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """Advice on where to wait spreads couriers, shows no single person, and changes no other decision."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

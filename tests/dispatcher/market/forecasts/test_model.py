@@ -1,7 +1,5 @@
 """The forecast follows the local week, and the couriers follow the queueing model."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 

@@ -1,7 +1,5 @@
 """One schedule says when each stop is reached, begun and left. Ordered time counts the same wherever it lies."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """A client who calls a job off later never pays less."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

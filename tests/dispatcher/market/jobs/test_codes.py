@@ -1,7 +1,5 @@
 """A job that needs a code cannot be picked up without it, and no record holds the code."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.commands import Command

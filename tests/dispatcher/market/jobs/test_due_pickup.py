@@ -1,7 +1,5 @@
 """An order says what the client needs, and the market derives when the pickup is due."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

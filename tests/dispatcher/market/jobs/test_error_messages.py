@@ -1,7 +1,5 @@
 """Common mistakes in apps have a stable reason, and a message with the cause or the next step."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.commands import Command

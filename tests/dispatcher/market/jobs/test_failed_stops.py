@@ -1,7 +1,5 @@
 """The load of a failed stop stays in the vehicle, and the courier's other work still fits."""
 
-from __future__ import annotations
-
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import Market, queries
 from gig.v1 import pb

@@ -1,7 +1,5 @@
 """If a job fails, the client pays for the served part. The courier earns the full pay."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Everything that makes or alters a job passes the same check, at every stop, by what happens there."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Steps that are reported late count from the time at which they happened, within bounds."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Times and trips beyond the policy's limits are refused with their field."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import UTC
 

@@ -1,7 +1,5 @@
 """A courier chooses which stop comes next, within the vehicle's capacity."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.commands import Command

@@ -1,7 +1,5 @@
 """A time window as long as the quoted duration is enough for the trip."""
 
-from __future__ import annotations
-
 from math import ceil
 
 import pytest

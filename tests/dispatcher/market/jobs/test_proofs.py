@@ -1,7 +1,5 @@
 """A job that requires a proof of delivery ends only with it."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core import commands

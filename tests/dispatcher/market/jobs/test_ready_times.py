@@ -1,7 +1,5 @@
 """The market learns when goods are ready and how long stops take, takes reports, and pays for its own errors."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

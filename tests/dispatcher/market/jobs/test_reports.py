@@ -1,7 +1,5 @@
 """The books have the cash that couriers report, and no report of a courier who held the job is dropped."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 from dataclasses import replace

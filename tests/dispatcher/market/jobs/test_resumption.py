@@ -1,7 +1,5 @@
 """A courier whose phone is silent before the pickup loses the job, and can still report it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

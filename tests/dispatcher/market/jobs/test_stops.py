@@ -1,7 +1,5 @@
 """A job can have stops between its pickup and its drop-off, each with its own window, load and proof."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

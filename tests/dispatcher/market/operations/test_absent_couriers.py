@@ -1,7 +1,5 @@
 """An operator gives jobs to couriers who are offline, or were never online."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.commands import Command

@@ -1,7 +1,5 @@
 """Operators see the planned tours, and give one to a courier as a whole."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

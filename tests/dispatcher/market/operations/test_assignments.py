@@ -1,7 +1,5 @@
 """Operators choose who does a job. Couriers can decline offers, lose no job to blame, and learn the reason."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

@@ -1,7 +1,5 @@
 """Matching respects an operator's choice: who loses a job does not get it back, and who reserves one keeps it."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

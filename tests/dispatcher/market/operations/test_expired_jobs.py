@@ -1,7 +1,5 @@
 """An operator queues an expired job again. It keeps its id and price, and passes the check of a new job."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

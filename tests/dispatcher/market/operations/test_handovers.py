@@ -1,7 +1,5 @@
 """After the pickup, an operator gives a job to another courier. Both are paid, and the client pays no more."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

@@ -1,7 +1,5 @@
 """An operator intervenes with a reason. Everybody concerned sees it as a decision, and can contest it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """While the intake of a zone is paused, the market refuses new pickups there, with the reason."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.commands import Command

@@ -1,7 +1,5 @@
 """Operators adjust pay and refund clients. Every amount has a counterpart, and none exceeds what it corrects."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core import commands

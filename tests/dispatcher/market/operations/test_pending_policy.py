@@ -1,7 +1,5 @@
 """A pending policy survives an emergency cap, and can be withdrawn."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

@@ -1,7 +1,5 @@
 """One intervention gives a courier's whole route to another one."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

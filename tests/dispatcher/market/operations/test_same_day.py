@@ -1,7 +1,5 @@
 """A day costs and pays the same, whether its reports arrive in time, late or out of order."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The market remembers closed doors and jobs that are handed back, until they are settled."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

@@ -1,7 +1,5 @@
 """An operator records steps for a courier whose phone is dead. They count as the courier's, and nothing is held."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

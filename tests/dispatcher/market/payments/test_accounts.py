@@ -1,7 +1,5 @@
 """Money on account stays open until an operator settles it, and a settlement is no part of anybody's earnings."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 

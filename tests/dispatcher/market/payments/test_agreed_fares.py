@@ -1,7 +1,5 @@
 """The desk agrees a price with the client, and the courier's pay follows in proportion."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

@@ -1,7 +1,5 @@
 """Clients refund expenses to couriers in full, and nothing else in the books changes."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

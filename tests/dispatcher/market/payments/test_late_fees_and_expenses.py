@@ -1,7 +1,5 @@
 """Money before a job begins and after it ends: late cancellations of reserved jobs, and late expenses."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

@@ -1,7 +1,5 @@
 """The odometer limits what the platform pays, and an honest courier does not notice it."""
 
-from __future__ import annotations
-
 from itertools import accumulate
 
 import pytest

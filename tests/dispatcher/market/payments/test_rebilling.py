@@ -1,7 +1,5 @@
 """Late reports and corrections leave a job with one bill: the one that its final record gives."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress

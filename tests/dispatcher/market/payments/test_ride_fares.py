@@ -1,7 +1,5 @@
 """Riders pay their driver, end a ride elsewhere, or pay what the taximeter shows."""
 
-from __future__ import annotations
-
 from math import cos, sin, tau
 
 import pytest

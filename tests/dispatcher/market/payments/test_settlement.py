@@ -1,7 +1,5 @@
 """Money that the courier's positions support is paid at once. The rest is held until a human decides."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 

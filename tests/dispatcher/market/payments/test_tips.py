@@ -1,7 +1,5 @@
 """A repeated tip returns the response of its first call, in any order of calls."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 

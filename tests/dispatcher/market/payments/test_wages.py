@@ -1,7 +1,5 @@
 """A courier who is paid by the hour earns wages for the time of a shift, and nothing by the job."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

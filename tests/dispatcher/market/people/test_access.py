@@ -1,7 +1,5 @@
 """Which tokens a market refuses after a sign-out, also after a snapshot and an erasure. Times are microseconds."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core import commands

@@ -1,7 +1,5 @@
 """A market can require an admission. Its documents expire with notice, and only a human's review ends it."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

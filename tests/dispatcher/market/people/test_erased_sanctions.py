@@ -1,7 +1,5 @@
 """An erasure ends a name, not an obligation: sanctions and blocks outlive it, and humans can still lift them."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

@@ -1,7 +1,5 @@
 """Profiles survive snapshots and retention, leave with an erasure, and never reach researchers."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.commands import Command

@@ -1,7 +1,5 @@
 """A client's own tariff sets the fares of their new jobs, and nobody's pay."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.commands import Command

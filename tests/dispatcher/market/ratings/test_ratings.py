@@ -1,7 +1,5 @@
 """Each side rates once, causes outside the worker's control do not count, and scores follow from the log."""
 
-from __future__ import annotations
-
 import hypothesis
 import pytest
 from hypothesis import strategies as st

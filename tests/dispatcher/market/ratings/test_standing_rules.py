@@ -1,7 +1,5 @@
 """Rules can watch accounts and ask for reviews. No rule can restrict or end an account."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

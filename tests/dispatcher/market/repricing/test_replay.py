@@ -1,7 +1,5 @@
 """Repricing recorded work gives the amounts that a market with the proposed policy posts for the same work."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 

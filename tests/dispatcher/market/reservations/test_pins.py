@@ -1,7 +1,5 @@
 """An operator pins later jobs and series to couriers, and reads their runs."""
 
-from __future__ import annotations
-
 import re
 from datetime import date
 

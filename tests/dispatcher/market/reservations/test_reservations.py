@@ -1,7 +1,5 @@
 """Couriers reserve scheduled jobs ahead of time, confirm them, and others get them if that fails."""
 
-from __future__ import annotations
-
 from datetime import UTC
 
 import pytest

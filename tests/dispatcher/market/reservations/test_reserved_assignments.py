@@ -1,7 +1,5 @@
 """An operator takes a reserved job from its courier, or gives it to another one."""
 
-from __future__ import annotations
-
 from datetime import UTC
 
 import pytest

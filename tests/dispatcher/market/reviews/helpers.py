@@ -1,7 +1,5 @@
 """Steps for tests of reviews: rate a courier, and open, decide and contest reviews."""
 
-from __future__ import annotations
-
 from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.commands import Command

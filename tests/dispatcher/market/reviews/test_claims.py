@@ -1,7 +1,5 @@
 """A reviewer claims a review, extends the claim, and is paid for all the time spent on it."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.commands import Command

@@ -1,7 +1,5 @@
 """People can contest decisions about themselves, and another human answers."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

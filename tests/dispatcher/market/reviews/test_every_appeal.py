@@ -1,7 +1,5 @@
 """Take every kind of contestable decision through every option of every review and appeal."""
 
-from __future__ import annotations
-
 import re
 from contextlib import nullcontext
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Appeals against ratings do no harm, and safety reports reach a reviewer however a job ended."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -53,7 +51,8 @@ def test_a_successful_appeal_never_lowers_the_score(ratings) -> None:
         reverse, uphold = queries.review_options(harness.market, review, None, harness.now)
         assert uphold.effect == pb.ReviewEffect()
 
-        decide(harness, review.review_id, outcome=reverse.outcome)
+        for reviewer in ("ria", "raj")[: review.opinions_needed]:
+            decide(harness, review.review_id, reviewer, reverse.outcome)
         assert score(harness) >= before - 1e-4  # ratings decay while the reviewer works
         assert score(harness) == pytest.approx(reverse.effect.score.after or before, abs=1e-4)
 

@@ -1,7 +1,5 @@
 """Nobody decides a review about a job or a rating in which they were involved."""
 
-from __future__ import annotations
-
 import contextlib
 
 import pytest

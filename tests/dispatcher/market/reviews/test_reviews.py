@@ -1,7 +1,5 @@
 """Only a named human can restrict or end an account, after a review."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core import commands

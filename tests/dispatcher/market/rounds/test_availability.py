@@ -1,7 +1,5 @@
 """Before an order, clients learn how many couriers are near and how long the wait is, but nothing about one courier."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from hypothesis import given

@@ -1,7 +1,5 @@
 """Couriers who decline a job get offers of it less and less often, by the policy's back-off."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -1,7 +1,5 @@
 """A blocked pair gets no further match, also if an offer is open or a round is being solved."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.commands import Command

@@ -1,7 +1,5 @@
 """One plan serves all booked jobs: it sends couriers in time, follows from the log, and stays hidden from clients."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st

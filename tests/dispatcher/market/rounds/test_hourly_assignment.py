@@ -1,7 +1,5 @@
 """Couriers who are paid by the hour get jobs assigned, or are proposed to an operator."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

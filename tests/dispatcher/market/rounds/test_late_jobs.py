@@ -1,7 +1,5 @@
 """With ``overdue_growth``, a late job becomes more urgent instead of being the cheapest one to delay again."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

@@ -1,7 +1,5 @@
 """A courier skips a pickup if waiting for a nearer ride takes less time, and every explanation agrees."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st

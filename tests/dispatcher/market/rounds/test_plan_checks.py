@@ -1,7 +1,5 @@
 """A plan is checked when it binds: nothing that happens before an acceptance or a report overloads a vehicle."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

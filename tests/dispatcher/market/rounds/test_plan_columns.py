@@ -1,7 +1,5 @@
 """Rounds see the plans of couriers as they are: with the times, loads and limits of every stop."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from hypothesis import given

@@ -1,7 +1,5 @@
 """The scheduler skips only rounds that would have no events."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """A job in a queue zone goes to the first courier in line who can take it. The others keep their places."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

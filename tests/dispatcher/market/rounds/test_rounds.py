@@ -1,7 +1,5 @@
 """A round's event contains all that is needed to recompute it exactly."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from dispatcher.core.commands import Command

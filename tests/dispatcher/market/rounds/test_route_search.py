@@ -1,7 +1,5 @@
 """Under the preset delivery, rounds plan ahead, carry their plan on the log, and offer a job when it must begin."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.commands import Command

@@ -1,7 +1,5 @@
 """Couriers can have several jobs: promises are kept, accepted stops keep their order, and plans are checked."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

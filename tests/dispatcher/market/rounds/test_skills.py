@@ -1,7 +1,5 @@
 """A round can have any number of skills. Only couriers with all skills of a job get offers of it."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Promises and windows are costs. Only a hard window keeps a job from its courier, or lets a delivery expire."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

@@ -1,7 +1,5 @@
 """The desk's pickup times and booking warnings count only on couriers who can really serve the job."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Parcels travel in tours, beside meals."""
 
-from __future__ import annotations
-
 from itertools import pairwise, permutations
 from math import cos, sin, tau
 

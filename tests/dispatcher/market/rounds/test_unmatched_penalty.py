@@ -1,7 +1,5 @@
 """A job that a free courier can take is offered, for any waiting time and any weights of the policy."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """Each waiting job has the reason that an operator could act on."""
 
-from __future__ import annotations
-
 from dispatcher.market import PositionDelta, queries
 from dispatcher.market.rounds.decide import find_jobs_without_candidates
 from dispatcher.market.rounds.wait_reasons import WAIT_REASONS, find_wait_reasons

@@ -1,7 +1,5 @@
 """A job does not expire while the market could still serve it: not before a round, nor before its pickup time."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

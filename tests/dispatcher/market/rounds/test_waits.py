@@ -1,7 +1,5 @@
 """The explanation of a waiting job says how many couriers each eligibility filter removes."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

@@ -1,7 +1,5 @@
 """A job can be offered to several couriers at once. One of them gets it, and nothing changes for the others."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The pickups of a series follow recurrence rules of RFC 5545 in local time."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from itertools import islice, takewhile
 from zoneinfo import ZoneInfo

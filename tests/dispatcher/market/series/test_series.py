@@ -1,7 +1,5 @@
 """A series of jobs repeats by a rule. The market places each job a day before its pickup."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from datetime import date, datetime

@@ -1,7 +1,5 @@
 """A change of a series neither doubles nor loses a pickup, and COUNT holds across all changes."""
 
-from __future__ import annotations
-
 import contextlib
 from typing import Any
 

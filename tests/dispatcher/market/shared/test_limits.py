@@ -1,7 +1,5 @@
 """Actions that cost a client nothing set no prices and block nobody, and an operator can raise a client's limits."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A human reviews implausible progress reports. They count and are paid, and nothing else follows."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

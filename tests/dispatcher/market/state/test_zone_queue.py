@@ -1,7 +1,5 @@
 """The queue of a zone gives the same ranks as a list that stores every change."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -1,7 +1,5 @@
 """Couriers get notices about higher surge nearby. Ignoring them has no consequences."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

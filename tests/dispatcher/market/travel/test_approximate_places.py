@@ -1,7 +1,5 @@
 """Every offer tells the courier where the trip goes, in words, and without the exact place."""
 
-from __future__ import annotations
-
 from math import cos, radians, sin
 
 import pytest

@@ -1,7 +1,5 @@
 """Nothing that a client sees tells apart two homes that have the same coarse position."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 

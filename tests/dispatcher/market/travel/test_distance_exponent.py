@@ -1,7 +1,5 @@
 """The default travel model makes short legs slower, except for walkers and for a leg under way."""
 
-from __future__ import annotations
-
 from datetime import UTC
 from unittest.mock import patch
 

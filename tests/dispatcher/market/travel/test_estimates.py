@@ -1,7 +1,5 @@
 """Quotes and jobs carry an estimated arrival, whose promise holds as often as the policy publishes."""
 
-from __future__ import annotations
-
 from heapq import heappop, heappush
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Clients can expect realistic times, which follow what couriers do and change no decision."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

@@ -1,7 +1,5 @@
 """An open offer moves no deadline that a client can see, and surge counts couriers without their exact positions."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

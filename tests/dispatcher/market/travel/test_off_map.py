@@ -1,7 +1,5 @@
 """The desk can accept a trip that leaves the map, and the part outside it is estimated from the straight line."""
 
-from __future__ import annotations
-
 from itertools import pairwise, product
 from math import dist, inf
 

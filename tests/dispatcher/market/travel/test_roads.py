@@ -1,7 +1,5 @@
 """On roads, each vehicle takes its own routes, the router prices trips, and the log needs neither router nor table."""
 
-from __future__ import annotations
-
 from math import inf
 
 import pytest

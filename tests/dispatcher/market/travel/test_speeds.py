@@ -1,7 +1,5 @@
 """Every time that the market expects of a courier is at that courier's speed. Fares and pay are not."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """A client sees the courier of an accepted job, but neither the courier's home nor the stops for other clients."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from math import ceil, dist
 

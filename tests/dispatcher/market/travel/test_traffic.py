@@ -1,7 +1,5 @@
 """The market learns slow traffic from stop times, and uses it for plans and ETAs but never for money."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

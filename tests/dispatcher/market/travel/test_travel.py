@@ -1,7 +1,5 @@
 """A log yields the trips that were all driving, and a policy can use a loaded road network."""
 
-from __future__ import annotations
-
 from datetime import UTC
 
 import pytest

@@ -1,7 +1,5 @@
 """An order that no vehicle of the market can carry is refused, with the limit."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

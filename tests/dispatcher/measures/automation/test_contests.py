@@ -1,7 +1,5 @@
 """Contested decisions are counted from the contest to the answer."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

@@ -1,7 +1,5 @@
 """The measured data volume equals the number and age of records on the log."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.times import SECOND, timestamp_us

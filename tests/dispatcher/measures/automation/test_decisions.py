@@ -1,7 +1,5 @@
 """Every decision about a person is counted, with its decider and whether it has a reason."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

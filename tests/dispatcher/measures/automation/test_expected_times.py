@@ -1,7 +1,5 @@
 """The errors of expected times equal the differences between the announced and the actual times on the log."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

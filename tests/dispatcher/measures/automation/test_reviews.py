@@ -1,7 +1,5 @@
 """The reviewers' time, pay, agreement and care are computed from their opinions."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Couriers are followed for 28 days after the end of a week or a decision."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.commands import Command

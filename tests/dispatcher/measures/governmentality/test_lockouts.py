@@ -1,7 +1,5 @@
 """A lockout is counted for 28 days at most, and with the notice that the courier had."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.times import DAY_US, SECOND

@@ -1,7 +1,5 @@
 """Earnings after a nudge are those of the next 30 minutes."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import numpy as np

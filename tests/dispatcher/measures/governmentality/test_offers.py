@@ -1,7 +1,5 @@
 """Offers are counted by outcome, and compared with the time online."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import numpy as np

@@ -1,7 +1,5 @@
 """Unpaid time has a cause: an open offer, a queue, a wait at a pickup, or a job that ended without pay."""
 
-from __future__ import annotations
-
 import json
 
 import numpy as np

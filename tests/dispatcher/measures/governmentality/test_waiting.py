@@ -1,7 +1,5 @@
 """Idle periods and long shifts are counted when they end."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

@@ -1,7 +1,5 @@
 """The measures show what it costs couriers if several of them get an offer of the same job."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

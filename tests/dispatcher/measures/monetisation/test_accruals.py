@@ -1,7 +1,5 @@
 """Money counts in the time that it pays for. The stateful models check the totals against the ledger."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

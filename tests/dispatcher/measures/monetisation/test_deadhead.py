@@ -1,7 +1,5 @@
 """Distances without a job follow from the positions on the log."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 import numpy as np

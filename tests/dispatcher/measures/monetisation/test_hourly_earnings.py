@@ -1,7 +1,5 @@
 """Hourly earnings are those of the ledger and of the work that is still open."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

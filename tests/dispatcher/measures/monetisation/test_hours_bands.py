@@ -1,7 +1,5 @@
 """Pay by hours worked is true for each band, and no two scrapes differ by the pay of fewer than ten couriers."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """Net earnings, the share below the floor and top-ups follow from the ledger and the policy."""
 
-from __future__ import annotations
-
 from datetime import UTC
 
 import numpy as np

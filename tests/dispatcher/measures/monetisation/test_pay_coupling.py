@@ -1,7 +1,5 @@
 """The coupling of pay and work is R² of a regression over all completed jobs."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from hypothesis import assume, given

@@ -1,7 +1,5 @@
 """Couriers' earnings are compared under the last two policies."""
 
-from __future__ import annotations
-
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.measures.report import compute_reading

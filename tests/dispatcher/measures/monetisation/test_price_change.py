@@ -1,7 +1,5 @@
 """The effect of a price change is what a market with the earlier prices pays for the same jobs."""
 
-from __future__ import annotations
-
 import json
 import random
 

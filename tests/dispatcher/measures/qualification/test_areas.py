@@ -1,7 +1,5 @@
 """Areas are compared by what happened to the jobs with their pickup there."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 
 import numpy as np

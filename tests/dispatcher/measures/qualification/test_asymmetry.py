@@ -1,7 +1,5 @@
 """Consequences of ratings are counted for couriers and for clients."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.measures import Reading

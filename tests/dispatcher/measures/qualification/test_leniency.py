@@ -1,7 +1,5 @@
 """The correction for leniency equals the difference between two rating books, one of them without it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

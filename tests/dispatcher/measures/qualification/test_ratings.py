@@ -1,7 +1,5 @@
 """Ratings are counted by rater, stars and cause of exclusion."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import numpy as np

@@ -1,7 +1,5 @@
 """The distance of scores to a threshold equals the result of a search by trial."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

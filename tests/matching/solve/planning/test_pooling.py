@@ -1,7 +1,5 @@
 """The route search pools rides within the limits of the eligibility filters."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

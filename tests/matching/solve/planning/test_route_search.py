@@ -1,7 +1,5 @@
 """The route search plans whole routes, and offers only what is allowed and must begin now."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import numpy as np

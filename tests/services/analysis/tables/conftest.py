@@ -1,7 +1,5 @@
 """The log of a busy market, as a file, in a database, and as tables."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import asyncpg

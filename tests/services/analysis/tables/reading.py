@@ -1,7 +1,5 @@
 """Write tables, and read their rows from files and from a database."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """`gig tables --to` loads the tables of the files into a schema, and changes nothing else."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

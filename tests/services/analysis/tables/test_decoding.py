@@ -1,7 +1,5 @@
 """Serialized messages become columns."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from dispatcher.core.times import EARLIEST_US, LATEST_US

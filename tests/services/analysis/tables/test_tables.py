@@ -1,7 +1,5 @@
 """`gig tables` writes what the log holds."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import datetime
 from pathlib import Path

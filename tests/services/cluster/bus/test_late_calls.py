@@ -1,7 +1,5 @@
 """A call waits at most 20 s for its market, and begins neither after that nor after its caller has gone."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from contextlib import asynccontextmanager

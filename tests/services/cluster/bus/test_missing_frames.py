@@ -1,7 +1,5 @@
 """A missing frame is noticed at both ends of a stream, which then begins again instead of going on with a gap."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

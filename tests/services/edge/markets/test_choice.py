@@ -1,7 +1,5 @@
 """Each call reaches the market that it names, that its ids name, or that serves its pickup."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any
 
@@ -141,7 +139,7 @@ def test_a_call_reaches_only_markets_that_its_token_names(served, claimed, wante
         reached = choose_market(call(request, wanted, claimed), {name: MARKETS[name] for name in served})
     except NotAllowed:
         assert not valid_in or (wanted and wanted not in claimed)
-    except (NotFound, InvalidField):
+    except NotFound, InvalidField:
         assert wanted not in valid_in if wanted else len(valid_in) > 1
     else:
         assert reached in valid_in

@@ -1,7 +1,5 @@
 """An edge holds the calls of a market that no worker serves, and answers those of others."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """The attention list names what delays people, the most urgent first."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Work finished without a connection counts from its real time: on the log, the job, pay and the statement."""
 
-from __future__ import annotations
-
 import grpc
 import pytest
 

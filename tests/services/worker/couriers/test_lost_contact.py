@@ -1,7 +1,5 @@
 """When a phone dies during a job, an operator gets a task, and the job then ends in time, also after a restart."""
 
-from __future__ import annotations
-
 import grpc
 import pytest
 

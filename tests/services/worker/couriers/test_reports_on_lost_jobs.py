@@ -1,7 +1,5 @@
 """A late report and its photo reach the desk, also after the job has left the market's memory."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

@@ -1,7 +1,5 @@
 """The loops of an idle market sleep, and wake as soon as something happens."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager

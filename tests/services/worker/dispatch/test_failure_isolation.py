@@ -1,7 +1,5 @@
 """The search for failing items finds exactly these items, in a few attempts."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """A market offers a job to three couriers at once, over gRPC. The fastest gets it, and the others lose nothing."""
 
-from __future__ import annotations
-
 import asyncio
 
 import grpc

@@ -1,7 +1,5 @@
 """A quarantined subject waits longer after each failure, is logged once, and returns when it works."""
 
-from __future__ import annotations
-
 import dataclasses
 import logging
 

@@ -1,7 +1,5 @@
 """An offline scheduler with the inputs of a live market makes the same events."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from dataclasses import replace

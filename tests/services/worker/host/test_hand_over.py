@@ -1,7 +1,5 @@
 """A market moves to another process: calls are refused for a moment, and nothing that was answered is lost."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

@@ -1,7 +1,5 @@
 """The metrics behind the alerts on rejected orders and unserved jobs."""
 
-from __future__ import annotations
-
 from dispatcher.market import queries
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.market import ClientWaits

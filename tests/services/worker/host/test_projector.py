@@ -1,7 +1,5 @@
 """The tables follow the log without gaps, whatever the database refuses, and however long the backlog is."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import AsyncIterator, Callable

@@ -1,7 +1,5 @@
 """Push alerts reach a locked phone, and a phone that nothing reaches gets no offers."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 

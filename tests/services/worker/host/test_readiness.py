@@ -1,7 +1,5 @@
 """A market accepts commands only while it is loaded, holds its lock and neither pauses nor drains."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """No method shows a courier the doors, contacts or proofs of a job that they no longer hold."""
 
-from __future__ import annotations
-
 import io
 import struct
 import zipfile

@@ -1,7 +1,5 @@
 """A market that cannot write says so, keeps trying, and shows only what is durable."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 

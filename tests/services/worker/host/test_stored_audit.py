@@ -1,7 +1,5 @@
 """The result of auditing a served market reaches Prometheus and representatives."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import Mock, patch
 

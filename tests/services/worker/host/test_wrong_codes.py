@@ -1,7 +1,5 @@
 """Nobody can find the code of a job by trying."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 
 import pytest

@@ -1,7 +1,5 @@
 """What people see when an operator hands a job over, completes it, or queues it again."""
 
-from __future__ import annotations
-
 import asyncio
 import csv
 import json

@@ -1,7 +1,5 @@
 """A delivery that waits is explained, needs attention if nobody can serve it, and does not let the log grow."""
 
-from __future__ import annotations
-
 from dispatcher import policy
 from dispatcher.core.times import SECOND, timestamp
 from gig.v1 import pb

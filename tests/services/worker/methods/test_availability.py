@@ -1,7 +1,5 @@
 """Quotes follow the fleet, exactly for operators and coarsely for clients, and keep their price and promise."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

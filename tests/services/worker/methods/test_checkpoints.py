@@ -1,7 +1,5 @@
 """A served market's checkpoints extend each other unless its past changes, and receipts prove statements."""
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import BrokenExecutor
 

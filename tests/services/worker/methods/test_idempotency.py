@@ -1,7 +1,5 @@
 """A repeated request is recognised by its content, without the clock reading of the device."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from google.protobuf.descriptor import Descriptor

@@ -1,7 +1,5 @@
 """A batch of interventions selects jobs in progress."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.errors import InvalidField

@@ -1,7 +1,5 @@
 """Images are recognised by their content, whatever an app calls them."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.media_types import detect_media_type

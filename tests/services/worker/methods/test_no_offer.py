@@ -1,7 +1,5 @@
 """The explanation of a missing offer reads only the part of the log in which the job waited for a courier."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """An operator's update keeps what it omits. Removing something, or acting on everything, needs an explicit field."""
 
-from __future__ import annotations
-
 import pytest
 from google.protobuf.message import Message
 

@@ -1,7 +1,5 @@
 """The tasks of a statement account for all of its lines about jobs."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """A tracking link shows one job, and no more than its recipient needs."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

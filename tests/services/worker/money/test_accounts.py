@@ -1,7 +1,5 @@
 """People and operators see an open account, its settlement, and the erasure that waits for it."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from dispatcher import policy

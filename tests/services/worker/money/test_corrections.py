@@ -1,7 +1,5 @@
 """Operators correct jobs that have ended, by new entries."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Held money reaches the courier's app, the statement and the reviewers, and is released long after its job."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

@@ -4,8 +4,6 @@ The model follows banknotes and bank transfers by itself. It reads no posting: o
 the pay that a courier is offered, and the months.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """Operators preview a policy for everyone, and couriers preview the announced policy for themselves."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from unittest.mock import Mock

@@ -1,7 +1,5 @@
 """Operators learn of expired and unconfirmed rates, and can enter the right ones."""
 
-from __future__ import annotations
-
 from datetime import UTC
 
 from typer.testing import CliRunner

@@ -1,7 +1,5 @@
 """In a log that version 0.3.0 converted to accounts, what was settled stays settled."""
 
-from __future__ import annotations
-
 from dispatcher.ledger.accounts import CLIENT_CASH, COURIER_CASH
 from dispatcher.ledger.journal import CLIENT, COURIER
 from dispatcher.log import files

@@ -1,7 +1,5 @@
 """Logs of markets in which couriers do everything that their measures count."""
 
-from __future__ import annotations
-
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp

@@ -1,7 +1,5 @@
 """After an erasure: the streams of others go on, a ban stays, and no call stores the person again."""
 
-from __future__ import annotations
-
 import grpc
 
 from dispatcher import policy

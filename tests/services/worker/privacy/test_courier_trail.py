@@ -1,7 +1,5 @@
 """PostgreSQL selects all events of the log about a courier."""
 
-from __future__ import annotations
-
 import io
 from itertools import count
 

@@ -1,7 +1,5 @@
 """People can be erased while the market serves. An interrupted erasure continues after any step."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import itertools

@@ -1,7 +1,5 @@
 """Two markets that differ only in where idle couriers are inside their cells show clients and vendors the same."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import re

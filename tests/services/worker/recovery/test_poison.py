@@ -1,7 +1,5 @@
 """A command that breaks the market's own code fails for its sender alone, and the log stays valid."""
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """A market that is killed again and again still starts from a recent snapshot."""
 
-from __future__ import annotations
-
 import zlib
 
 import asyncpg

@@ -1,7 +1,5 @@
 """A process that follows a market takes over with the same state as one that loads the log."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import math

@@ -1,7 +1,5 @@
 """The summaries of a log follow its end, and `gig measures` continues them to the result of the whole log."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import zlib

@@ -1,7 +1,5 @@
 """A takeover ends the sessions of a writer that hangs, and no others."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """A closed connection lets go of its outbox, so that both are freed without a garbage collection."""
 
-from __future__ import annotations
-
 import weakref
 
 import asyncpg

@@ -1,7 +1,5 @@
 """Each event has at most one notice for a courier, and an intervention with consequences has one altogether."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher import policy

@@ -1,7 +1,5 @@
 """A session knows which messages of an app it has handled, in whatever order they arrive."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """Clients who watch their job see the courier come."""
 
-from __future__ import annotations
-
 import pytest
 
 from dispatcher.core.times import SECOND, timestamp_us

@@ -1,7 +1,5 @@
 """Only messages and requests keep a courier in contact, and quiet streams get heartbeats."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import aclosing

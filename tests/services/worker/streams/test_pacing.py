@@ -1,7 +1,5 @@
 """A large market asks for a courier's positions often while somebody waits for them, and rarely otherwise."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """An app that connects again gets every message that it missed, also from another process or after a restart."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import AsyncIterator
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Connections of one courier can replace each other a few times. Then each further takeover has to wait longer."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

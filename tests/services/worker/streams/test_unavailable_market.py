@@ -1,7 +1,5 @@
 """A message of a courier's app that the market cannot carry out now is not lost."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import grpc

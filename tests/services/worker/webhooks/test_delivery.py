@@ -1,7 +1,5 @@
 """Each endpoint gets what its owner may see: signed, in order, at least once, and also after a restart."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import AsyncExitStack, asynccontextmanager

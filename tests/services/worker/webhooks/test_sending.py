@@ -1,7 +1,5 @@
 """The status of an endpoint counts whatever follows it, and the endpoint gets its URL as it was written."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv6Address

@@ -1,7 +1,5 @@
 """Invitations and sign-outs, through the commands, HTTP and gRPC of a running server."""
 
-from __future__ import annotations
-
 import asyncio
 
 import aiohttp

@@ -1,7 +1,5 @@
 """A one-time code signs one browser in, and only somebody with a valid token gets a code."""
 
-from __future__ import annotations
-
 import aiohttp
 
 

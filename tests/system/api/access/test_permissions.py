@@ -1,7 +1,5 @@
 """Each role calls each method, about itself and about others. The results must match the published table."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass

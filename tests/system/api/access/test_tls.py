@@ -1,7 +1,5 @@
 """TLS and mutual TLS: renewed certificates are used at once, and clients without a certificate are refused."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

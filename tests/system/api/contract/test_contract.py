@@ -1,7 +1,5 @@
 """Every method handles generated messages, malformed bytes, and clients that only know reflection."""
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from random import Random

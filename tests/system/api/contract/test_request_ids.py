@@ -1,7 +1,5 @@
 """Calls with similar ids are never confused."""
 
-from __future__ import annotations
-
 import grpc
 import pytest
 from google.protobuf.descriptor import Descriptor

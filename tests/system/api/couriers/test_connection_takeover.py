@@ -1,7 +1,5 @@
 """A courier has exactly one open connection, and two phones do not replace each other for long."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from typing import Any

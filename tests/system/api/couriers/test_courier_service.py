@@ -1,7 +1,5 @@
 """CourierService: streams, their interruptions, and unary methods with the same effects."""
 
-from __future__ import annotations
-
 import asyncio
 import collections
 import threading

@@ -1,7 +1,5 @@
 """Real phones have wrong clocks, and send batches out of order or with invalid positions."""
 
-from __future__ import annotations
-
 import grpc
 import pytest
 

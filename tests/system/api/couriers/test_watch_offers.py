@@ -1,7 +1,5 @@
 """An app that cannot hold a stream in both directions works a whole shift with WatchOffers and single calls."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from typing import Any

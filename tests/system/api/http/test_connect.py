@@ -1,7 +1,5 @@
 """Apps without gRPC use every method over the Connect protocol. The client is an independent implementation of it."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import zipfile

@@ -1,7 +1,5 @@
 """The server answers every request for a method over HTTP with a result or a clear error."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import struct

@@ -1,7 +1,5 @@
 """Browsers let apps from other sites call the methods only if a setting names the site."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import aiohttp

@@ -1,7 +1,5 @@
 """The commands of the guide for apps without gRPC work as printed."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

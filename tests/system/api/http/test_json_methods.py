@@ -1,7 +1,5 @@
 """The JSON methods answer every request with a result or a clear refusal, never with an internal error."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The HTTP port answers every request of an anonymous caller without an error of the server."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from http.client import HTTPResponse

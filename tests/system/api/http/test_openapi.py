@@ -1,7 +1,5 @@
 """The OpenAPI document describes the methods as the server serves them."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

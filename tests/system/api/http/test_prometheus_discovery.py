@@ -1,7 +1,5 @@
 """Prometheus finds a server that is alone with the same request as a cluster."""
 
-from __future__ import annotations
-
 import aiohttp
 
 from load_tests.load_generator.processes.server import ServerProcess

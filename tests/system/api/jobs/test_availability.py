@@ -1,7 +1,5 @@
 """GetAvailability tells clients what to expect, and is too coarse and too slow to follow a courier."""
 
-from __future__ import annotations
-
 import grpc
 import pytest
 

@@ -1,7 +1,5 @@
 """Deliveries: contents, codes, proofs, expenses and vendors."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import zipfile

@@ -1,7 +1,5 @@
 """A rider changes a ride under way, and the courier decides with the new pay in view."""
 
-from __future__ import annotations
-
 from gig.v1 import pb
 from tests.support.kit import place_at, stop
 from tests.support.signing import caller

@@ -1,7 +1,5 @@
 """JobService, called by a client."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 

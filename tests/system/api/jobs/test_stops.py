@@ -1,7 +1,5 @@
 """Jobs with several stops over gRPC: each test is a story from placing to payment."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import grpc

@@ -1,7 +1,5 @@
 """Many expensive calls of one caller slow down neither others nor the caller's other calls."""
 
-from __future__ import annotations
-
 import asyncio
 
 import grpc

@@ -1,7 +1,5 @@
 """Compressed requests are refused unread: half a megabyte cannot take half a gigabyte of memory."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Slow requests, floods of connections and anonymous streams do not block the HTTP port for others."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import resource

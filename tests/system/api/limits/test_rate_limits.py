@@ -1,7 +1,5 @@
 """Calls beyond a limit get RESOURCE_EXHAUSTED with a time to retry. Callers within the limits notice nothing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from itertools import count, islice

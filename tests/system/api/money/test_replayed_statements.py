@@ -1,7 +1,5 @@
 """After a replayed day the ledger balances, and the statements add up to it."""
 
-from __future__ import annotations
-
 import asyncio
 
 from dispatcher import policy

@@ -1,7 +1,5 @@
 """A statement lists every task and amount and how the hours were spent, and equals the ledger."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """The last frame, the summary and the jobs of a demonstration show the same moment."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Operators intervene through OperationsService, and couriers learn of it at once."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from gig.v1 import pb

@@ -1,7 +1,5 @@
 """`gig job` and `gig courier` show operators what happens on a running server."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

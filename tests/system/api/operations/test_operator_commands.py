@@ -1,7 +1,5 @@
 """`gig job`, `gig courier` and `gig call` intervene in a running market, and preview what would happen."""
 
-from __future__ import annotations
-
 import asyncio
 import csv
 import json

@@ -1,7 +1,5 @@
 """Operators see the market, and set its policy and zones."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import urllib.request

@@ -1,7 +1,5 @@
 """`gig policy` shows, compares and publishes the policies of a running server."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Profiles, the numbers of jobs, contacts, and orders that an operator enters for a client."""
 
-from __future__ import annotations
-
 import json
 
 import aiohttp

@@ -1,7 +1,5 @@
 """Humans review decisions about people, and answer them in writing."""
 
-from __future__ import annotations
-
 import grpc
 
 from dispatcher.core.roles import Role

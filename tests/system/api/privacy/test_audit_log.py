@@ -1,7 +1,5 @@
 """The log records privileged access: changed settings, and whose data was read. These people can see the records."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import urllib.request

@@ -1,7 +1,5 @@
 """Couriers learn neither who the client is, nor the exact destination before they accept a job."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

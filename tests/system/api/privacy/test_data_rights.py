@@ -1,7 +1,5 @@
 """People exercise their rights by calls that the server refuses to everybody else."""
 
-from __future__ import annotations
-
 import asyncio
 
 import grpc

@@ -1,7 +1,5 @@
 """The map of the desk in a real browser: what it draws for whom, and how people choose what is on it."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

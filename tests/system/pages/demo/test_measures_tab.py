@@ -1,7 +1,5 @@
 """The desk's tab of measures: it follows the market and explains decisions."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Pages and terminal show each amount exactly, with the digits of its currency."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any

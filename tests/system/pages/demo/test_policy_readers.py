@@ -1,7 +1,5 @@
 """Representatives read the measures of a busy market, which identify nobody."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Operators see the market as it was at an earlier moment."""
 
-from __future__ import annotations
-
 import re
 
 import aiohttp

@@ -1,7 +1,5 @@
 """The worker's page shows workers their own hours, pay and decisions, lets them contest, and shows nobody else's."""
 
-from __future__ import annotations
-
 import re
 
 import aiohttp
