@@ -34,7 +34,7 @@ def read_version(python):
     program = "import sys; print(*sys.version_info[:2], sep='.')"
     try:
         return subprocess.check_output([str(python), "-c", program], stderr=subprocess.DEVNULL).decode().strip()
-    except OSError, subprocess.CalledProcessError:
+    except (OSError, subprocess.CalledProcessError):
         return ""
 
 

@@ -1,5 +1,6 @@
-"""`make` installs from where pip would."""
+"""`make` starts on any Python, and installs from where pip would."""
 
+import ast
 import os
 import subprocess
 import sys
@@ -9,6 +10,10 @@ from zipfile import ZipFile
 import pytest
 
 from tests.support.sources import ROOT
+
+
+def test_the_script_that_creates_the_environment_parses_on_an_older_python() -> None:
+    ast.parse((ROOT / "locks/create_venv.py").read_text("utf-8"), feature_version=(3, 7))
 
 
 def write_index(folder: Path, version: str) -> None:
