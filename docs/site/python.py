@@ -3,6 +3,7 @@
 import inspect
 import re
 import textwrap
+from annotationlib import Format
 from collections.abc import Iterator
 from functools import cached_property
 from types import ModuleType
@@ -81,11 +82,10 @@ def _format_signature(name: str, value: Any) -> str:
     if not callable(value):
         return _format_code(name)
 
-    # Annotations are strings, which a signature shows in quotes.
-    text = re.sub(r"(: |-> )(['\"])(.*?)\2", r"\1\3", str(inspect.signature(value)))
+    text = inspect.signature(value, annotation_format=Format.STRING).format(quote_annotation_strings=False)
     text = re.sub(r"(?<=\()self(, )?", "", text)
     # A blocking client has the signatures of its asyncio twin.
-    text = re.sub(r"AsyncGenerator\[(.*), None\]$", r"Iterator[\1]", text)
+    text = re.sub(r"AsyncGenerator\[(.*)\]$", r"Iterator[\1]", text)
     text = re.sub(r"\b\w+_pb\.", "", text)
     return _format_code(textwrap.fill(name + text, 90, subsequent_indent="    "))
 

@@ -37,7 +37,7 @@ def environment(
     window: str | None = None,
     jobs: int = 8,
     candidates: int = 4,
-) -> DispatchEnv:
+) -> "DispatchEnv":  # noqa: UP037 (inspect.signature would evaluate the name)
     """Create a Gymnasium environment in which an agent controls each matching round. Requires the `gym` extra.
 
     ``gymnasium.make("gig.research:GigDispatch-v0", ...)`` accepts the same arguments as keywords.
