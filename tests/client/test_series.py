@@ -10,6 +10,7 @@ import pytest
 
 from gig.client import InvalidRequest, Recurrence, delivery, ride
 from gig.v1 import pb
+from services.worker.methods import job_service
 from tests.support.clients import HERE, THERE
 
 NEW_YORK = ZoneInfo("America/New_York")
@@ -77,3 +78,18 @@ async def test_the_export_of_a_client_contains_their_series(market, rider) -> No
     exported = json.loads(line)
     assert exported["series_id"] == series.series_id
     assert "end_time" in exported
+
+
+async def test_an_operator_pages_through_every_series(market, rider, operator, monkeypatch) -> None:
+    monkeypatch.setattr(job_service, "MAX_LISTED_SERIES", 2)
+    first = datetime.fromtimestamp(market.clock.now() / 1e6, NEW_YORK) + timedelta(days=1)
+    daily = Recurrence(rule="FREQ=DAILY", time_zone="America/New_York")
+    created = [await rider.create_series(ride(HERE, THERE, pickup_after=first), daily) for _ in range(5)]
+
+    connection = operator._connection
+    pages = [await connection.call(connection.jobs.ListSeries, pb.ListSeriesRequest())]
+    while token := pages[-1].next_page_token:
+        pages.append(await connection.call(connection.jobs.ListSeries, pb.ListSeriesRequest(page_token=token)))
+
+    assert [len(page.series) for page in pages] == [2, 2, 1]
+    assert {series.series_id for page in pages for series in page.series} == {series.series_id for series in created}
