@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from gig.client import AsyncCourierClient, AsyncRiderClient
+from gig.client import AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient
 from load_tests.load_generator.processes.partition import Wire, wire_to
 from tests.support.clients import courier_client
 from tests.support.floors import with_fixed_rates
@@ -34,4 +34,10 @@ async def rider(wire: Wire) -> AsyncIterator[AsyncRiderClient]:
 @pytest.fixture
 async def courier(market: HandMarket, wire: Wire) -> AsyncIterator[AsyncCourierClient]:
     async with courier_client(market, wire) as client:
+        yield client
+
+
+@pytest.fixture
+async def operator(wire) -> AsyncIterator[AsyncOperatorClient]:
+    async with AsyncOperatorClient(wire.target, "olu", WALLET.token("operator", "olu")) as client:
         yield client

@@ -1,26 +1,18 @@
 """Operators get a forecast. Couriers get advice."""
 
-from collections.abc import AsyncIterator
 from datetime import timedelta
 
 import pytest
 
-from gig.client import AsyncOperatorClient, InvalidRequest, NotFound, ride
+from gig.client import InvalidRequest, NotFound, ride
 from gig.v1 import pb
 from tests.support.clients import HERE, THERE
-from tests.support.signing import WALLET
 from tests.support.zones import collection, square
 
 AIRPORT = (40.645, -73.785)
 ZONES = collection(
     square(-73.79, 40.64, 0.01, name="airport", rule="queue"), square(-73.88, 40.77, 0.01, name="pier", rule="queue")
 )
-
-
-@pytest.fixture
-async def operator(wire) -> AsyncIterator[AsyncOperatorClient]:
-    async with AsyncOperatorClient(wire.target, "olu", WALLET.token("operator", "olu")) as client:
-        yield client
 
 
 async def test_jobs_count_for_their_area_unless_they_are_cancelled_at_once(market, rider, operator) -> None:

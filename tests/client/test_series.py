@@ -86,10 +86,9 @@ async def test_an_operator_pages_through_every_series(market, rider, operator, m
     daily = Recurrence(rule="FREQ=DAILY", time_zone="America/New_York")
     created = [await rider.create_series(ride(HERE, THERE, pickup_after=first), daily) for _ in range(5)]
 
-    connection = operator._connection
-    pages = [await connection.call(connection.jobs.ListSeries, pb.ListSeriesRequest())]
+    pages = [await operator.call(pb.ListSeriesRequest())]
     while token := pages[-1].next_page_token:
-        pages.append(await connection.call(connection.jobs.ListSeries, pb.ListSeriesRequest(page_token=token)))
+        pages.append(await operator.call(pb.ListSeriesRequest(page_token=token)))
 
     assert [len(page.series) for page in pages] == [2, 2, 1]
     assert {series.series_id for page in pages for series in page.series} == {series.series_id for series in created}
