@@ -164,6 +164,7 @@ async def test_paths_that_are_not_public_require_a_token(postgres) -> None:
                 ) as got:
                     return int(got.status)
             except urllib.error.HTTPError as error:
+                error.close()
                 return error.code
 
         for path, denied, allowed in (

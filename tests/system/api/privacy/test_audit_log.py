@@ -272,6 +272,7 @@ async def series_request(path: str, reader: str, jobs: Any) -> Message:
     series = (await jobs.CreateSeries(creation, metadata=caller("client", "audited-shop"))).series
     day = f"{first + timedelta(days=2):%F}"
     fields = about | order | {"request_id": f"audit-{reader}", "series_id": series.series_id, "date": day}
+    fields["page_token"] = ""
     kind = METHODS[path].input_type
     return GetMessageClass(kind)(
         **{name: fields[name] for name in kind.fields_by_name if not name.startswith("based_on")}
