@@ -100,16 +100,33 @@ def _decode_categories(column: pa.Array) -> pa.Array:
 
 
 def read_parquet_table(path: Path, max_rows: int = MAX_ROWS) -> pa.Table:
-    """Read a whole Parquet file, unless the size that it declares is over the limit. Raise TraceError."""
+    """Read a whole Parquet file, unless its unpacked size is over the limit. Raise TraceError."""
     try:
         with pq.ParquetFile(path) as file:
             metadata = file.metadata
             check_row_count(path, metadata.num_rows, max_rows)
-            if sum(metadata.row_group(index).total_byte_size for index in range(metadata.num_row_groups)) > MAX_BYTES:
+            declared = sum(metadata.row_group(index).total_byte_size for index in range(metadata.num_row_groups))
+            if declared > MAX_BYTES or _estimate_decoded_bytes(path, file) > MAX_BYTES:
                 raise TraceError(f"{path}: is larger than {MAX_BYTES >> 30} GiB when unpacked: keep fewer columns")
             return file.read()
     except ARROW_ERRORS as error:
         raise TraceError(f"{path}: cannot be read as Parquet: {error}") from error
+
+
+def _estimate_decoded_bytes(path: Path, file: pq.ParquetFile) -> int:
+    """Estimate a table's size in memory. The size that a file declares counts a repeated value only once."""
+    schema = file.schema_arrow
+    size: int = (
+        file.metadata.num_rows * sum(kind.bit_width for kind in schema.types if pa.types.is_primitive(kind)) // 8
+    )
+    texts = [field.name for field in schema if any(is_text(field.type) for is_text in TEXTS)]
+
+    # Arrow cannot read every encoding as a dictionary. Other errors are reported when the table itself is read.
+    with suppress(*ARROW_ERRORS), pq.ParquetFile(path, read_dictionary=texts) as encoded:
+        for batch in encoded.iter_batches(BATCH_ROWS, columns=texts):
+            for column in batch.columns:
+                size += pc.sum(pc.binary_length(column.dictionary).take(column.indices), min_count=0).as_py()
+    return size
 
 
 def check_row_count(path: Path, rows: int, max_rows: int = MAX_ROWS) -> None:

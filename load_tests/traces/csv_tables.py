@@ -9,6 +9,7 @@ import weakref
 import zlib
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from functools import lru_cache
 from itertools import islice
 from pathlib import Path
 from time import perf_counter, sleep
@@ -37,6 +38,7 @@ MAX_RELEASE_S = 1.0
 # Real tables expand by a factor of 5 to 20. Every compressed file is allowed FREE_BYTES on top of this ratio.
 MAX_COMPRESSION_RATIO = 100
 FREE_BYTES = 32 << 20
+GZIP_MAGIC = b"\x1f\x8b"
 READ_ERRORS = (OSError, EOFError, zlib.error)
 UNCLOSED_QUOTE = 'has a quote (") that is not closed, so the following rows would be lost; remove it or close it'
 
@@ -48,15 +50,50 @@ def is_csv(path: Path) -> bool:
 
 def without_gz(path: Path) -> Path:
     """Return the name that a file would have when unpacked, which its companion files are named after."""
-    return path.with_suffix("") if path.suffix == ".gz" else path
+    return path.with_suffix("") if is_gzip(path) else path
+
+
+def is_gzip(path: Path) -> bool:
+    """Return whether the file's name ends in .gz, in any case."""
+    return path.suffix.lower() == ".gz"
 
 
 def _open(path: Path) -> IO[bytes]:
-    return cast(IO[bytes], gzip.open(path) if path.suffix == ".gz" else path.open("rb"))
+    if not is_gzip(path):
+        return path.open("rb")
+
+    status = path.stat()
+    _check_gzip(path, FREE_BYTES + MAX_COMPRESSION_RATIO * status.st_size, status.st_mtime_ns)
+    return cast(IO[bytes], gzip.open(path))
+
+
+@lru_cache
+def _check_gzip(path: Path, max_bytes: int, _modified_ns: int) -> None:
+    """Raise TraceError if a gzip file is damaged or expands too much. Each version of a file is checked once.
+
+    The parsed rows are no measure of the expansion, because blank lines and dropped rows are not among them.
+    """
+    with path.open("rb") as packed, gzip.open(packed) as file:
+        if packed.peek(2)[:2] != GZIP_MAGIC:
+            raise TraceError(
+                f"{path}: is not a gzip file: if it is already unpacked, remove {path.suffix} from its name"
+            )
+
+        try:
+            if file.read(2) == GZIP_MAGIC:
+                raise TraceError(f"{path}: is compressed twice: unpack it first")
+            if file.seek(max_bytes + 1) > max_bytes:
+                raise TraceError(f"{path}: expands more than {MAX_COMPRESSION_RATIO} times: unpack it if you trust it")
+        except READ_ERRORS as error:
+            raise TraceError(f"{path}: is incomplete or damaged ({error}): download or copy it again") from error
 
 
 def read_csv_names(path: Path, encoding: str | None = None) -> list[str]:
-    """Return a CSV file's column names, lower-cased and with underscores for spaces, or [] if it has no header."""
+    """Return a CSV file's column names, lower-cased and with underscores for spaces, or [] if it has no header.
+
+    Raises:
+        TraceError: A compressed file is damaged or expands too much.
+    """
     header, _ = _read_head(path, encoding)
     return [normalise_name(name) for name in header.names] if header else []
 
@@ -109,7 +146,6 @@ def read_csv_batches(
 
     types = {name: pa.string() for name in names}
     size = path.stat().st_size
-    bytes_read = 0
     rows_read = 0
     row_errors: list[str] = []
     last_value = ""
@@ -133,9 +169,9 @@ def read_csv_batches(
     file = None
     try:
         # Transcoding to UTF-8 can triple the size of the text.
-        block_size = BLOCK_BYTES if path.suffix == ".gz" else min(BLOCK_BYTES, 3 * size + 1)
+        block_size = BLOCK_BYTES if is_gzip(path) else min(BLOCK_BYTES, 3 * size + 1)
         file = pa_csv.open_csv(
-            path,
+            pa.input_stream(path, compression="gzip") if is_gzip(path) else path,
             read_options=pa_csv.ReadOptions(
                 column_names=names,
                 skip_rows=header.end,
@@ -156,9 +192,6 @@ def read_csv_batches(
             if batch.num_rows:
                 last_value = batch.columns[-1][-1].as_py() or ""
             rows_read += batch.num_rows
-            bytes_read += batch.nbytes
-            if bytes_read > FREE_BYTES + MAX_COMPRESSION_RATIO * size:
-                raise TraceError(f"{path}: expands more than {MAX_COMPRESSION_RATIO} times: unpack it if you trust it")
             report(None)
             yield _drop_empty_rows(pa.table(list(map(_trim_cells, batch.columns)), names=names))
 

@@ -10,9 +10,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from load_tests.traces.checks import clear_impossible_amounts, drop_repeated_shifts, find_invalid_shift_values
-from load_tests.traces.columns import check_row_count, fold_keywords
+from load_tests.traces.columns import check_row_count, fold_keywords, read_parquet_names
 from load_tests.traces.csv_layout import layout_path
-from load_tests.traces.csv_tables import MAX_HEADER_LENGTH, is_csv, read_csv_names
+from load_tests.traces.csv_tables import MAX_HEADER_LENGTH, is_csv, is_gzip, read_csv_names
 from load_tests.traces.errors import TraceError
 from load_tests.traces.formats import FORMATS
 from load_tests.traces.request_stops import read_valid_stops
@@ -278,8 +278,10 @@ def _find_encoding_problem(path: Path) -> str:
         head = file.read(MAX_HEADER_LENGTH)
     if not head.strip():
         return "the file is empty"
-    if head.startswith(COMPRESSED) and not (is_csv(path) and read_csv_names(path) and path.suffix == ".gz"):
+    if head.startswith(COMPRESSED) and not (is_csv(path) and read_csv_names(path) and is_gzip(path)):
         return "the file is compressed: unpack it first"
+    if head.startswith(b"PAR1") and not read_parquet_names(path):
+        return "the Parquet file is incomplete or damaged: download or copy it again"
 
     names = read_csv_names(path)
     is_garbled = "\ufffd" in "".join(names) or not any(name.isprintable() for name in names)

@@ -207,7 +207,7 @@ encoding, decimal_separator, day_first, and the tables columns and shift_columns
         layout = read_layout(path)
         if options.day_first is not None:
             layout = layout.model_copy(update={"day_first": options.day_first})
-        has_shifts = _shifts_path(path).exists()
+        has_shifts = _find_companion(path, "shifts").exists()
         metadata = TraceMetadata(
             name=without_gz(path).stem,
             format=self.name,
@@ -223,7 +223,7 @@ encoding, decimal_separator, day_first, and the tables columns and shift_columns
             batches=self._read_batches(path, layout, tally, report),
             tally=tally,
             shifts=partial(_read_shifts, path, layout, tally),
-            stops=partial(_read_stops, without_gz(path).with_suffix(".stops.csv"), layout, tally),
+            stops=partial(_read_stops, _find_companion(path, "stops"), layout, tally),
         )
 
     def _read_batches(self, path: Path, layout: Layout, tally: Tally, report: ProgressCallback) -> Iterator[pa.Table]:
@@ -345,13 +345,16 @@ def _find_invalid_rows(
     yield from find_invalid_request_values(table)
 
 
-def _shifts_path(path: Path) -> Path:
-    return without_gz(path).with_suffix(".shifts.csv")
+def _find_companion(path: Path, table: str) -> Path:
+    """Return the path of a trace's shifts or stops file, which may be compressed or may not exist."""
+    plain = without_gz(path).with_suffix(f".{table}.csv")
+    packed = plain.with_suffix(".csv.gz")
+    return packed if packed.exists() and not plain.exists() else plain
 
 
 def _read_shifts(path: Path, layout: Layout, tally: Tally) -> pa.Table:
     """Read the shifts file next to the requests file, if there is one. Raise TraceError at the first invalid row."""
-    shifts_path = _shifts_path(path)
+    shifts_path = _find_companion(path, "shifts")
     if not shifts_path.exists():
         return build_table(SHIFTS, {})
 
