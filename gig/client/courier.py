@@ -466,10 +466,11 @@ class AsyncCourierClient(AsyncPerson):
     async def flush(self) -> None:
         """Wait until the server has processed all queued messages.
 
-        If a message is delayed by a rate limit, this waits up to 2 minutes for the limit to reset.
+        This waits for as long as a backlog keeps shrinking. If a message is delayed by a rate limit, it waits up to 2
+        minutes for the limit to reset.
 
         Raises:
-            Unavailable: The server did not process the messages within ``Retries.limit_s``.
+            Unavailable: The queue did not get any shorter for ``Retries.limit_s``.
             LimitReached: The rate limit will not reset within 2 minutes.
             CallError: The server closed the connection with a permanent error.
         """

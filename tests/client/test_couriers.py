@@ -17,6 +17,8 @@ from gig.client import (
     Notice,
     Offer,
     Refused,
+    Retries,
+    Server,
     Unavailable,
     Welcome,
     WrongState,
@@ -30,6 +32,7 @@ from services.ingest import backpressure
 from services.worker.host import wrong_codes
 from services.worker.streams import sessions
 from tests.support.clients import HERE, THERE, absent_server, courier_client, next_of
+from tests.support.signing import WALLET
 from tests.support.stream import place_request
 
 PHOTO = b"\xff\xd8\xff\xe0" + bytes(100)
@@ -407,6 +410,28 @@ async def test_a_flush_ends_although_sent_positions_asked_for_no_acknowledgement
         await courier.flush()
 
     assert skips == [True] * 4 + [False] + [True] * 2
+
+
+async def test_closing_sends_a_report_behind_a_backlog_that_outlasts_the_timeout(market, wire, monkeypatch) -> None:
+    intake = market.host.positions.intake
+    acknowledge = intake.call_after_drain
+    loop = asyncio.get_running_loop()
+    # Each batch waits 0.1 s for its acknowledgement, so the backlog takes at least 3 s.
+    monkeypatch.setattr(intake, "call_after_drain", lambda callback: loop.call_later(0.1, acknowledge, callback))
+    monkeypatch.setattr("gig.client.outbox.MAX_FIXES_IN_FLIGHT", 1)
+
+    server = Server(wire.target, retries=Retries(limit_s=2))
+    token = WALLET.token("courier", "bo")
+    async with AsyncCourierClient(
+        server, "bo", token, batching=Batching(size=1), clock=lambda: market.clock.now() / 1e6
+    ) as courier:
+        await courier.go_online(HERE)
+        await courier.flush()
+        for _ in range(30):
+            await courier.report_position(HERE)
+        await courier.go_offline()
+
+    assert any(event.HasField("courier_offline") for event in await market.log())
 
 
 async def test_closing_ends_the_stream_instead_of_leaving_grpc_a_cancellation(market, wire, monkeypatch) -> None:
