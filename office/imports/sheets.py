@@ -55,12 +55,14 @@ class Sheet:
     Attributes:
         rows: The non-empty cells, keyed by 1-based row and column numbers.
         widths: The number of cells in each line of a CSV file.
+        overflow_row: The first row of a worksheet with a value outside the range that is read, or 0.
     """
 
     rows: dict[int, dict[int, Cell]]
     widths: dict[int, int] = field(default_factory=dict)
     hidden_rows: set[int] = field(default_factory=set)
     hidden_columns: set[int] = field(default_factory=set)
+    overflow_row: int = 0
 
 
 def read_sheet(content: bytes, is_header: Callable[[Sequence[str]], bool], country: str | None = None) -> Sheet:
@@ -78,13 +80,21 @@ def read_sheet(content: bytes, is_header: Callable[[Sequence[str]], bool], count
         raise build_unreadable_error("is an XLS file or is password-protected: save it as unprotected XLSX or CSV")
 
     if content.startswith(ZIP_MAGIC):
-        return _read_workbook(content, is_header)
+        sheet = _read_workbook(content, is_header)
+        if sheet.rows and sheet.overflow_row:
+            raise _build_overflow_error(sheet.overflow_row)
+        return sheet
 
     sheet = Sheet({})
     for number, texts in enumerate(_read_csv(content, is_header, country), 1):
         sheet.rows[number] = {column: Cell(text.strip()) for column, text in enumerate(texts, 1) if text.strip()}
         sheet.widths[number] = len(texts)
     return _start_at_header(sheet, is_header)
+
+
+def _build_overflow_error(row_number: int) -> InvalidField:
+    limits = f"{MAX_SHEET_ROWS:,} rows and {MAX_SHEET_COLUMNS} columns"
+    return build_unreadable_error(f"is too large at row {row_number}, as the limit is {limits}: split it")
 
 
 def _start_at_header(sheet: Sheet, is_header: Callable[[Sequence[str]], bool]) -> Sheet:
@@ -114,7 +124,7 @@ def _read_csv(content: bytes, is_header: Callable[[Sequence[str]], bool], countr
         for cells in csv.reader(lines, delimiter=separator, strict=True):
             row_number += 1
             if any(cells) and (row_number > MAX_SHEET_ROWS or any(cells[MAX_SHEET_COLUMNS:])):
-                raise build_unreadable_error(f"is too large at row {row_number}: split it into several files")
+                raise _build_overflow_error(row_number)
             yield cells[:MAX_SHEET_COLUMNS]
     except csv.Error:
         raise build_unreadable_error(f"has a misplaced quotation mark in row {row_number + 1}: remove it") from None
@@ -196,7 +206,7 @@ def _read_cells(row: Iterable[Any]) -> Iterator[tuple[int, Cell]]:
 
 
 def _apply_layout(sheet: Sheet, xml: Element) -> None:
-    """Update a sheet from its XML with hidden rows and columns, formulas without a cached value, and merged cells."""
+    """Update a sheet from its XML with hidden, merged and unread cells, and formulas without a cached value."""
     from openpyxl.utils.cell import coordinate_to_tuple
 
     for columns in filter(_is_hidden, xml.iterfind("{*}cols/{*}col")):
@@ -214,6 +224,10 @@ def _apply_layout(sheet: Sheet, xml: Element) -> None:
         for cell in row:
             column = coordinate_to_tuple(cell.attrib["r"])[1] if "r" in cell.attrib else column + 1
             value = cell.findtext("{*}v")
+            is_outside = row_number > MAX_SHEET_ROWS or column > MAX_SHEET_COLUMNS
+            if is_outside and not sheet.overflow_row and (value or cell.findtext("{*}is//{*}t")):
+                sheet.overflow_row = row_number
+
             has_formula = cell.find("{*}f") is not None
             is_empty_text = value == "" and cell.get("t") == "str"
             if has_formula and not value and not is_empty_text:

@@ -128,3 +128,22 @@ def test_orders_are_found_if_the_workbook_was_saved_while_showing_a_chart() -> N
 
     (order,) = read_orders(as_xlsx([["address"], ["a"]], show_chart)).orders
     assert order.cells == {"address": "a"}
+
+
+@pytest.mark.parametrize("value", ["b", 7])
+@pytest.mark.parametrize(("row", "column"), [(5001, 1), (2, 201)])
+def test_a_workbook_is_rejected_rather_than_truncated_at_the_size_limit(row: int, column: int, value: object) -> None:
+    content = as_xlsx([["address"], ["a"]], lambda sheet: sheet.cell(row, column, value))
+    with pytest.raises(InvalidField, match=f"too large at row {row}, as the limit is 5,000 rows and 200 columns"):
+        read_orders(content)
+
+
+def test_empty_cells_and_other_sheets_do_not_count_towards_the_size_limit() -> None:
+    def change(sheet) -> None:
+        sheet.cell(6000, 300).font = Font(bold=True)
+        postcodes = sheet.parent.create_sheet()
+        postcodes.cell(6000, 1, "10001")
+        sheet.parent.active = postcodes
+
+    (order,) = read_orders(as_xlsx([["address"], ["a"]], change)).orders
+    assert order.cells == {"address": "a"}
