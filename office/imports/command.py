@@ -12,6 +12,7 @@ from dispatcher.core import money
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.formatting import format_moment, pluralise
 from dispatcher.core.times import timestamp_us
+from dispatcher.core.validation.structure import get_field_rules
 from dispatcher.pricing.tariffs import get_default_kind
 from gig.client import InvalidRequest, OperatorClient
 from gig.client.messages import new_request_id
@@ -148,6 +149,7 @@ def import_jobs(
     contact, phone, notes, date, pickup from, pickup by, deliver from, deliver by, parcels, weight, goods, cash, proof
     and client. Exits with code 1 if any row has an error.
     """
+    _check_file_size(file)
     request = pb.ImportJobsRequest(
         request_id=new_request_id(),
         client_id=client,
@@ -189,6 +191,14 @@ def import_jobs(
 
     if any(row.HasField("error") for row in response.rows):
         raise typer.Exit(FAILED)
+
+
+def _check_file_size(file: Path) -> None:
+    """Exit if the file is too large to import. Sending a very large one would only give a transport error."""
+    rules = get_field_rules(pb.ImportJobsRequest.DESCRIPTOR.fields_by_name["content"])
+    assert rules is not None
+    if file.stat().st_size > rules.bytes.max_len:
+        fail(f"{file}: is larger than {rules.bytes.max_len // 1024} KiB: split it, or delete unused columns", USAGE)
 
 
 _STATUSES = {
