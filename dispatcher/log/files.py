@@ -5,7 +5,6 @@ compressed.
 """
 
 import gzip
-import os
 import traceback
 import zlib
 from collections.abc import Iterable, Iterator
@@ -17,6 +16,7 @@ from google.protobuf.descriptor_pb2 import DescriptorProto
 from google.protobuf.message import DecodeError, Message
 from google.protobuf.unknown_fields import UnknownFieldSet  # type: ignore[import-not-found]  # missing from the stubs
 
+from dispatcher.core.compression import EXPANDS_TOO_MUCH, compute_max_unpacked_bytes, is_gzip
 from dispatcher.core.errors import DamagedLog, describe_damage_remedy
 from dispatcher.core.events import WITH_POSTINGS
 from dispatcher.core.messages import get_descriptor, iter_submessages
@@ -94,7 +94,7 @@ def damaged_file_error(path: Path, after: int, damage: str) -> LogFileError:
 def open_log(path: Path, mode: str) -> BinaryIO:
     """Open a log file, compressed or not. The gzip timestamp is omitted so that identical logs give identical files."""
     # GzipFile implements the BinaryIO interface, but is not declared as one.
-    return cast(BinaryIO, gzip.GzipFile(path, mode, mtime=0) if path.suffix == ".gz" else path.open(mode))
+    return cast(BinaryIO, gzip.GzipFile(path, mode, mtime=0) if is_gzip(path) else path.open(mode))
 
 
 def _read_bodies(file: BinaryIO) -> Iterator[bytes]:
@@ -160,12 +160,15 @@ def read_log_part(path: Path, after: int) -> Iterator[pb.Event]:
     """
     last = after
     with open_log(path, "rb") as file:
-        if path.suffix == ".gz":
+        if is_gzip(path):
             # Verify the trailing checksum first, so that a caller that stops early never sees corrupt events.
+            max_bytes = compute_max_unpacked_bytes(path)
             try:
-                file.seek(0, os.SEEK_END)
+                size = file.seek(max_bytes + 1)
             except DAMAGE_ERRORS as error:
                 raise damaged_file_error(path, after, f"damaged: {error}") from error
+            if size > max_bytes:
+                raise LogFileError(f"{path}: {EXPANDS_TOO_MUCH}")
             file.seek(0)
 
         bodies = _read_bodies(file)

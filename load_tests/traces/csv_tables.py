@@ -19,6 +19,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.csv as pa_csv
 
+from dispatcher.core.compression import EXPANDS_TOO_MUCH, compute_max_unpacked_bytes, is_gzip
 from load_tests.traces.columns import ARROW_ERRORS
 from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import Tally
@@ -35,9 +36,6 @@ MAX_HEADER_LENGTH = 1 << 16
 BLOCK_BYTES = 1 << 22
 # The maximum time to wait for Arrow's threads after reading.
 MAX_RELEASE_S = 1.0
-# Real tables expand by a factor of 5 to 20. Every compressed file is allowed FREE_BYTES on top of this ratio.
-MAX_COMPRESSION_RATIO = 100
-FREE_BYTES = 32 << 20
 GZIP_MAGIC = b"\x1f\x8b"
 READ_ERRORS = (OSError, EOFError, zlib.error)
 UNCLOSED_QUOTE = 'has a quote (") that is not closed, so the following rows would be lost; remove it or close it'
@@ -53,17 +51,11 @@ def without_gz(path: Path) -> Path:
     return path.with_suffix("") if is_gzip(path) else path
 
 
-def is_gzip(path: Path) -> bool:
-    """Return whether the file's name ends in .gz, in any case."""
-    return path.suffix.lower() == ".gz"
-
-
 def _open(path: Path) -> IO[bytes]:
     if not is_gzip(path):
         return path.open("rb")
 
-    status = path.stat()
-    _check_gzip(path, FREE_BYTES + MAX_COMPRESSION_RATIO * status.st_size, status.st_mtime_ns)
+    _check_gzip(path, compute_max_unpacked_bytes(path), path.stat().st_mtime_ns)
     return cast(IO[bytes], gzip.open(path))
 
 
@@ -83,7 +75,7 @@ def _check_gzip(path: Path, max_bytes: int, _modified_ns: int) -> None:
             if file.read(2) == GZIP_MAGIC:
                 raise TraceError(f"{path}: is compressed twice: unpack it first")
             if file.seek(max_bytes + 1) > max_bytes:
-                raise TraceError(f"{path}: expands more than {MAX_COMPRESSION_RATIO} times: unpack it if you trust it")
+                raise TraceError(f"{path}: {EXPANDS_TOO_MUCH}")
         except READ_ERRORS as error:
             raise TraceError(f"{path}: is incomplete or damaged ({error}): download or copy it again") from error
 

@@ -9,10 +9,11 @@ from pathlib import Path
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from dispatcher.core.compression import is_gzip
 from load_tests.traces.checks import clear_impossible_amounts, drop_repeated_shifts, find_invalid_shift_values
 from load_tests.traces.columns import check_row_count, fold_keywords, read_parquet_names
 from load_tests.traces.csv_layout import layout_path
-from load_tests.traces.csv_tables import MAX_HEADER_LENGTH, is_csv, is_gzip, read_csv_names
+from load_tests.traces.csv_tables import MAX_HEADER_LENGTH, is_csv, read_csv_names
 from load_tests.traces.errors import TraceError
 from load_tests.traces.formats import FORMATS
 from load_tests.traces.request_stops import read_valid_stops

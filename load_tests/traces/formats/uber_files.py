@@ -17,7 +17,8 @@ from itertools import islice
 from pathlib import Path, PurePosixPath
 from typing import IO, Literal
 
-from load_tests.traces.csv_tables import FREE_BYTES, MAX_COMPRESSION_RATIO, MAX_HEADER_LENGTH, SUFFIXES
+from dispatcher.core.compression import compute_max_unpacked_bytes
+from load_tests.traces.csv_tables import MAX_HEADER_LENGTH, SUFFIXES
 from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import Tally
 from services.runtime.csv_files import detect_encoding, detect_separator, open_as_text
@@ -304,7 +305,7 @@ def _open_files(source: Path) -> Iterator[tuple[str, IO[bytes]]]:
     for path in paths:
         with _wrap_errors(str(path)), path.open("rb") as stream:
             if path.suffix.lower() == ".zip" or stream.peek().startswith(b"PK\3\4"):
-                max_size = min(MAX_UNPACKED_BYTES, FREE_BYTES + MAX_COMPRESSION_RATIO * path.stat().st_size)
+                max_size = min(MAX_UNPACKED_BYTES, compute_max_unpacked_bytes(path))
                 yield from _open_zip(str(path), stream, _Budget(max_size), depth=1)
             else:
                 yield str(path), stream
