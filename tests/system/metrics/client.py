@@ -3,6 +3,7 @@
 import base64
 import json
 import subprocess
+import urllib.error
 import urllib.parse
 import urllib.request
 from collections.abc import Iterator
@@ -24,8 +25,12 @@ class PrometheusClient:
 
     def get(self, path: str, **query: str) -> dict[str, Any]:
         request = urllib.request.Request(f"{self._base}/{path}?{urllib.parse.urlencode(query)}", headers=self._headers)
-        with urllib.request.urlopen(request, timeout=10) as answer:
-            found: dict[str, Any] = json.load(answer)
+        try:
+            with urllib.request.urlopen(request, timeout=10) as answer:
+                found: dict[str, Any] = json.load(answer)
+        except urllib.error.HTTPError as error:
+            error.close()
+            raise
         return found
 
     def series(self, expr: str, time: str = "") -> list[tuple[dict[str, str], float]]:

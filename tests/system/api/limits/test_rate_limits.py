@@ -118,16 +118,13 @@ async def test_refused_calls_take_no_capacity_from_others(small) -> None:
         assert await counted(small, "capacity") == before
 
 
-async def test_location_batches_beyond_the_limit_are_refused_and_the_shift_goes_on(small, channel) -> None:
+async def test_location_batches_beyond_the_limit_are_slowed_on_a_stream_and_refused_in_a_call(small, channel) -> None:
     bo = CourierClient(courier_rpc.CourierServiceStub(channel), "bo", small.wallet)
     await bo.online(HERE)
-    batch = pb.LocationBatch(latitudes=[1.0] * 500, longitudes=[1.0] * 500)
-    for _ in range(2):  # the positions of a minute
+    batch = pb.LocationBatch(latitudes=[1.0] * 900, longitudes=[1.0] * 900)
+    for _ in range(8):  # the positions of two hours
         await bo.done(locations=batch)
-    status = await bo.refused(locations=batch)
-    assert status.code == grpc.StatusCode.RESOURCE_EXHAUSTED.value[0]
-    info = error_details_pb2.RetryInfo()
-    assert any(detail.Unpack(info) and info.retry_delay.ToNanoseconds() > 0 for detail in status.details)
+    await bo.done(locations=pb.LocationBatch(latitudes=[1.0] * 20, longitudes=[1.0] * 20))
     await bo.done(go_offline=pb.GoOffline(reason="home"))
     bo.cut()
     # The unary method shares the limit with the stream.
@@ -172,13 +169,13 @@ async def test_repeated_and_malformed_messages_of_a_stream_count_as_calls(small,
 async def test_an_empty_location_batch_costs_as_much_as_one_position(small, channel) -> None:
     fay = CourierClient(courier_rpc.CourierServiceStub(channel), "fay", small.wallet)
     await fay.online(HERE)
-    batch = pb.LocationBatch(latitudes=[1.0] * 600, longitudes=[1.0] * 600)
-    for _ in range(2):  # the positions of a minute
+    batch = pb.LocationBatch(latitudes=[1.0] * 900, longitudes=[1.0] * 900)
+    for _ in range(8):  # the positions of two hours
         await fay.done(locations=batch)
     before = await counted(small, "pings")
     for _ in range(100):  # the limit grows by 20 positions a second
         await fay.send(locations=pb.LocationBatch())
-    await fay.until(lambda answer: answer.refusal.status.code == RESOURCE_EXHAUSTED)
+    await fay.done(go_offline=pb.GoOffline(reason="home"))
     assert await counted(small, "pings") > before
     fay.cut()
 
