@@ -42,6 +42,21 @@ async def test_only_an_operator_learns_when_a_distant_car_can_come(pool, postgre
         assert (quote.fare, quote.arrival.promise_time) == (desk.fare, desk.arrival.promise_time)
 
 
+async def test_a_quote_can_be_repeated_after_its_job_has_ended(pool, postgres, tmp_path) -> None:
+    ann = caller("client", "ann")
+    async with hand_market(pool, postgres, tmp_path, policy.load("rides")) as market:
+        await start_shift(market, "bo", go_online(north(0), "CAR"))
+        _, first = await quote_for_both(market, "first")
+        place = pb.PlaceJobRequest(request_id="place", client_id="ann", quote_id=first.quote_id)
+        await market.jobs.PlaceJob(place, metadata=ann)
+        await market.jobs.CancelJob(
+            pb.CancelJobRequest(request_id="cancel", client_id="ann", job_id=first.quote_id), metadata=ann
+        )
+        _, again = await quote_for_both(market, "first")
+
+    assert (again.quote_id, again.fare) == (first.quote_id, first.fare)
+
+
 async def test_a_car_just_across_the_areas_border_is_not_a_shortage(pool, postgres, tmp_path) -> None:
     border_m = next(metres for metres in range(0, 9000, 100) if cell_at(*north(metres), 6) != cell_at(*north(0), 6))
     async with hand_market(pool, postgres, tmp_path, policy.load("rides")) as market:
