@@ -2,8 +2,10 @@
 
 import asyncio
 import re
+import time
 import urllib.request
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 
 import psutil
 from prometheus_client.parser import text_string_to_metric_families
@@ -69,3 +71,12 @@ async def fall_behind(servers: ReplicatedPostgres) -> None:
     await run_sql(servers.replica, "ALTER SYSTEM SET primary_conninfo = ''", "SELECT pg_reload_conf()")
     while await run_sql(servers.primary, "SELECT count(*) FROM pg_stat_replication"):
         await asyncio.sleep(CHECK_EVERY_S)
+
+
+def wait_for_end(process: psutil.Process, limit_s: float = 60.0) -> None:
+    """Return when a process has ended, even if its parent has not reaped it. Fail after ``limit_s``."""
+    deadline_s = time.monotonic() + limit_s
+    with suppress(psutil.NoSuchProcess):
+        while process.is_running() and process.status() != psutil.STATUS_ZOMBIE:
+            assert time.monotonic() < deadline_s, f"{process} goes on"
+            time.sleep(0.02)

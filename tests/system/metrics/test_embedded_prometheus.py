@@ -23,10 +23,9 @@ from services.metrics import prometheus
 from services.runtime.metrics import NoPrometheus, PrometheusStatus, Registry, serve_status
 from services.runtime.settings import Settings
 from services.runtime.tasks import end_tasks
-from tests.support.processes import until
+from tests.support.processes import until, wait_for_end
 from tests.support.tools import require_program
 from tests.system.metrics.client import PrometheusClient
-from tests.system.metrics.test_observe_command import wait_for_end
 
 
 def find_prometheus(server: ServerProcess) -> psutil.Process:
@@ -60,10 +59,9 @@ async def test_a_protected_servers_series_outlast_the_death_of_prometheus_and_of
         await asyncio.to_thread(first.wait)
         await wait_until(server, "gig_policy_version")
 
-        pidfd = os.pidfd_open(find_prometheus(server).pid)
+        second = find_prometheus(server)
         os.kill(server.pid, signal.SIGKILL)
-        wait_for_end(pidfd)
-        os.close(pidfd)
+        wait_for_end(second)
         await server.wait()
 
         await server.start()

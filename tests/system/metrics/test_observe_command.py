@@ -1,7 +1,5 @@
 """`gig observe` always stops its Prometheus, and reports in one line why it cannot start."""
 
-import os
-import select
 import signal
 import socket
 import subprocess
@@ -11,10 +9,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import psutil
 import pytest
 
 from load_tests.load_generator.processes.server import list_process_tree
 from services.local.ports import free_port
+from tests.support.processes import wait_for_end
 from tests.support.tools import require_program
 from tests.system.metrics.client import PrometheusClient
 
@@ -51,19 +51,13 @@ def child_of(running: subprocess.Popen[str]) -> int:
     return children[0]
 
 
-def wait_for_end(pidfd: int) -> None:
-    """Return when the process has ended."""
-    assert select.select([pidfd], [], [], LIMIT_S)[0], "Prometheus goes on"
-
-
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGKILL])
 def test_prometheus_ends_with_the_command(number: signal.Signals, tmp_path: Path) -> None:
     with observing(tmp_path, free_port()) as running:
-        pidfd = os.pidfd_open(child_of(running))
+        prometheus = psutil.Process(child_of(running))
         running.send_signal(number)
         _, errors = running.communicate(timeout=LIMIT_S)
-        wait_for_end(pidfd)
-        os.close(pidfd)
+        wait_for_end(prometheus)
     assert "Traceback" not in errors
     assert running.returncode == (-signal.SIGKILL if number == signal.SIGKILL else 0)
 

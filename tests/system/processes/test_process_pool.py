@@ -1,17 +1,18 @@
 """The processes of a pool end with its `with` block and with their parent, even if they are busy."""
 
 import os
-import select
 import signal
 import subprocess
 import sys
 from concurrent.futures.process import BrokenProcessPool
 from multiprocessing.connection import wait
 
+import psutil
 import pytest
 
 from services.__main__ import exit_by_signal
 from services.runtime.process_pool import ProcessPool
+from tests.support.processes import wait_for_end
 
 LIMIT_S = 60.0
 # Prints the ids of its two workers, which then wait forever.
@@ -58,15 +59,11 @@ def test_a_process_that_is_still_starting_survives_the_signals_for_its_parent() 
 def test_busy_processes_end_with_a_parent_that_is_killed() -> None:
     with subprocess.Popen([sys.executable, "-c", OWNER], stdout=subprocess.PIPE, text=True) as owner:
         assert owner.stdout is not None
-        workers = [os.pidfd_open(int(pid)) for pid in owner.stdout.readline().split()]
+        workers = [psutil.Process(int(pid)) for pid in owner.stdout.readline().split()]
         owner.kill()
-    try:
-        assert len(workers) == 2
-        for worker in workers:
-            assert select.select([worker], [], [], LIMIT_S)[0]
-    finally:
-        for worker in workers:
-            os.close(worker)
+    assert len(workers) == 2
+    for worker in workers:
+        wait_for_end(worker, LIMIT_S)
 
 
 def test_a_program_ends_silently_although_its_pool_is_open() -> None:

@@ -26,6 +26,8 @@ updates = rider.watch(job)
 print(next(updates).job_id == job.job_id)
 """
 FORKS = """
+import warnings
+warnings.filterwarnings("ignore", "This process .* is multi-threaded")
 if child := os.fork():
     os.waitpid(child, 0)
 else:

@@ -14,6 +14,7 @@ for name in ("TCP_KEEPIDLE", "TCP_USER_TIMEOUT"):
     vars(socket).pop(name, None)
 for name in ("sched_getaffinity", "sched_setaffinity", "pidfd_open", "fdatasync"):
     vars(os).pop(name, None)
+os.process_cpu_count = os.cpu_count
 
 class Library(ctypes.CDLL):
     def __getattr__(self, name):

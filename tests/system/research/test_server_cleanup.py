@@ -1,15 +1,15 @@
 """A command stops its server, however the command ends."""
 
-import os
-import select
 import signal
 import subprocess
 import sys
 from pathlib import Path
 
+import psutil
 import pytest
 
 from load_tests.load_generator.processes.server import empty_database
+from tests.support.processes import wait_for_end
 
 LIMIT_S = 60.0
 # Prints the id of its server and the server's folder, then waits forever.
@@ -37,13 +37,12 @@ def test_a_command_stops_its_server_when_it_ends(number: signal.Signals, code: i
     with subprocess.Popen(arguments, stdout=subprocess.PIPE, text=True) as command:
         assert command.stdout is not None
         pid, folder = command.stdout.readline().split()
-        server = os.pidfd_open(int(pid))
+        server = psutil.Process(int(pid))
         command.send_signal(number)
     try:
         assert command.returncode == code
-        assert select.select([server], [], [], LIMIT_S)[0]
+        wait_for_end(server, LIMIT_S)
         # A command that is killed cannot remove the folder.
         assert Path(folder).exists() == (number == signal.SIGKILL)
     finally:
-        os.close(server)
         subprocess.run(["rm", "-rf", folder], check=True)
