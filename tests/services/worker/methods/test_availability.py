@@ -4,9 +4,12 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core.commands import Command
+from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, timestamp
+from dispatcher.market import queries
 from geo.positions.cells import cell_at
 from gig.v1 import pb
+from services.worker.methods.availability import AvailabilityByArea, Forecast
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import north, spec
 from tests.support.signing import caller
@@ -42,19 +45,20 @@ async def test_only_an_operator_learns_when_a_distant_car_can_come(pool, postgre
         assert (quote.fare, quote.arrival.promise_time) == (desk.fare, desk.arrival.promise_time)
 
 
-async def test_a_quote_can_be_repeated_after_its_job_has_ended(pool, postgres, tmp_path) -> None:
+async def test_a_job_that_has_just_ended_keeps_its_logged_forecast(pool, postgres, tmp_path) -> None:
     ann = caller("client", "ann")
     async with hand_market(pool, postgres, tmp_path, policy.load("rides")) as market:
         await start_shift(market, "bo", go_online(north(0), "CAR"))
         _, first = await quote_for_both(market, "first")
+        quoted = copy_message(queries.jobs(market.host.market)[first.quote_id])
         place = pb.PlaceJobRequest(request_id="place", client_id="ann", quote_id=first.quote_id)
         await market.jobs.PlaceJob(place, metadata=ann)
         await market.jobs.CancelJob(
             pb.CancelJobRequest(request_id="cancel", client_id="ann", job_id=first.quote_id), metadata=ann
         )
-        _, again = await quote_for_both(market, "first")
+        forecast = AvailabilityByArea(market.host.runtime).forecast(market.host.market, quoted)
 
-    assert (again.quote_id, again.fare) == (first.quote_id, first.fare)
+    assert forecast == Forecast.as_logged(quoted)
 
 
 async def test_a_car_just_across_the_areas_border_is_not_a_shortage(pool, postgres, tmp_path) -> None:
