@@ -14,6 +14,7 @@ from dispatcher.market.shared.updates import (
     add_earnings,
     exclude_unassigned_courier,
     open_online_period,
+    open_period,
     push_period,
     update_plan_columns,
 )
@@ -230,6 +231,8 @@ def policy_set(state: MarketState, event: Event) -> None:
             # A policy without ``keeps_terms`` can end the guarantee of an open pay period.
             state.clocks[courier_id].end_period()
         push_period(state, courier_id)
+        if courier.job_ids and courier.state != pb.COURIER_STATE_OFFLINE:
+            open_period(state, courier_id)
         open_online_period(state, courier)
 
     _reschedule_jobs(state, old_matching)
