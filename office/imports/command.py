@@ -6,13 +6,13 @@ from pathlib import Path
 from typing import Annotated
 
 import typer
+from buf.validate import validate_pb2
 from rich.table import Column, Table
 
 from dispatcher.core import money
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.formatting import format_moment, pluralise
 from dispatcher.core.times import timestamp_us
-from dispatcher.core.validation.structure import get_field_rules
 from dispatcher.pricing.tariffs import get_default_kind
 from gig.client import InvalidRequest, OperatorClient
 from gig.client.messages import new_request_id
@@ -195,8 +195,8 @@ def import_jobs(
 
 def _check_file_size(file: Path) -> None:
     """Exit if the file is too large to import. Sending a very large one would only give a transport error."""
-    rules = get_field_rules(pb.ImportJobsRequest.DESCRIPTOR.fields_by_name["content"])
-    assert rules is not None
+    options = pb.ImportJobsRequest.DESCRIPTOR.fields_by_name["content"].GetOptions()
+    rules = options.Extensions[validate_pb2.field]
     if file.stat().st_size > rules.bytes.max_len:
         fail(f"{file}: is larger than {rules.bytes.max_len // 1024} KiB: split it, or delete unused columns", USAGE)
 
