@@ -73,7 +73,7 @@ async def test_a_shift_ends_although_the_phone_is_away(operations, connect, name
 
 async def test_a_batch_is_previewed_and_then_done_with_a_result_for_each_job(jobs, operations, name, island) -> None:
     placed = [(await jobs.PlaceJob(place_request(f"{name}-{number}", island))).job for number in range(2)]
-    by_text = {"kind": pb.INTERVENTION_KIND_CANCEL_JOB, "selection": pb.JobSelection(text=name.upper())}
+    by_text = {"kind": pb.INTERVENTION_KIND_CANCEL_JOB, "selection": pb.JobSelection(text=f"{name.upper()}-")}
     preview = pb.InterveneRequest(**by_olu(name), **by_text, preview=True)
     results = (await operations.Intervene(preview, metadata=OLU)).results
     assert [result.id for result in results] == [job.job_id for job in placed]
