@@ -18,6 +18,7 @@ from gig.v1 import pb
 # --- Entries
 
 # Reports that are sent as unary RPCs rather than on the stream. Their request_id makes retries idempotent.
+# These are not `type` statements, because get_args must see their members.
 Call = pb.AddProofRequest | pb.AddExpenseRequest
 Message = pb.ConnectRequest | Call
 

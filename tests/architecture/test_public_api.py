@@ -22,10 +22,8 @@ def parameters_of(value: Any) -> str:
     """Return the parameters of a function with their defaults, and without types; nothing for other values."""
     if not inspect.isfunction(value):
         return ""
-    parameters = [
-        one.replace(annotation=one.empty)
-        for one in inspect.signature(value, annotation_format=Format.STRING).parameters.values()
-    ]
+    signature = inspect.signature(value, annotation_format=Format.STRING)
+    parameters = [one.replace(annotation=one.empty) for one in signature.parameters.values()]
     return str(inspect.Signature([one for one in parameters if one.name != "self"]))
 
 

@@ -36,9 +36,10 @@ SAMPLES = {"datetime": NAIVE.replace(tzinfo=UTC), "AnyP": HERE, "AnyJob": "job",
 async def test_a_time_without_a_zone_is_refused_by_name(owner: Any, function: Callable[..., Any], name: str) -> None:
     if owner in CLIENTS:
         function = partial(function, owner(absent_server(), "somebody", "token"))
+    signature = inspect.signature(function, annotation_format=Format.STRING)
     arguments = {
         one.name: next((sample for word, sample in SAMPLES.items() if word in one.annotation), None)
-        for one in inspect.signature(function, annotation_format=Format.STRING).parameters.values()
+        for one in signature.parameters.values()
         if one.default is one.empty and one.kind is one.POSITIONAL_OR_KEYWORD
     }
     with pytest.raises(InvalidRequest, match=f"^{name}: has no time zone"):
