@@ -51,8 +51,8 @@ async def try_backup(folder: Path, settings: Settings, dsn: str) -> str:
 
 
 def check_may_migrate(settings: Settings, failure: str) -> None:
-    """Raise BackupError if the backup before a migration of the embedded database has failed."""
-    if failure and not settings.database_url and not settings.upgrade_without_backup:
+    """Raise BackupError if the backup before a migration has failed."""
+    if failure and not settings.upgrade_without_backup:
         raise BackupError(
             f"the database was not upgraded, because the backup before it failed: {failure}. Correct this, or run "
             "`gig serve --upgrade-without-backup` once"

@@ -45,8 +45,7 @@ def run_database(dsn: str, settings: Settings) -> Iterator[str]:
 async def open_database(dsn: str, settings: Settings, size: int) -> AsyncIterator[asyncpg.Pool]:
     """Yield a connection pool for the database from ``run_database``, after applying any migrations."""
     with run_database(dsn, settings) as url:
-        if not settings.database_url:
-            await back_up_before_migration(settings, url)
+        await back_up_before_migration(settings, url)
         pool = await open_pool(url, size)
         try:
             yield pool

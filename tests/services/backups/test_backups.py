@@ -30,10 +30,11 @@ from dispatcher.log.sql import query
 from dispatcher.log.store import LogStore, open_pool
 from gig.v1 import pb
 from services.backups import restoring, schedule, writing
-from services.backups.destination import back_up_before_migration, find_destination
+from services.backups.destination import find_destination
 from services.backups.dumps import split_password
 from services.backups.folder import date_backups, list_backups, select_kept, select_kept_locally
 from services.cli.main import app
+from services.cli.stored_log import open_database
 from services.edge.auth.issuing import KEY_FILE, load_development_issuer
 from services.local.postgres import EmbeddedPostgres
 from services.runtime.settings import Settings, resolve
@@ -502,14 +503,18 @@ def test_the_data_directory_keeps_at_most_four_hourly_backups() -> None:
         assert hour < 48 or now - min(kept) >= timedelta(days=1)
 
 
-async def test_the_embedded_database_is_not_migrated_without_a_backup(site: Site, monkeypatch) -> None:
+@pytest.mark.parametrize("is_embedded", [True, False])
+async def test_no_database_is_migrated_after_a_failed_backup(site: Site, monkeypatch, is_embedded: bool) -> None:
     monkeypatch.setattr(schedule, "run_in_child", asyncio.to_thread)
     await site.execute("DELETE FROM migration WHERE number = (SELECT max(number) FROM migration)")
     flags = {"data_dir": site.root / "market/data", "backups": site.root / "unmounted/backups"}
+    if not is_embedded:
+        flags["database_url"] = site.dsn
     with pytest.raises(BackupError, match=r"mount its disk.*--upgrade-without-backup"):
         await (await site.schedule(resolve(flags))).back_up_before_upgrade()
     with pytest.raises(BackupError, match="--upgrade-without-backup"):
-        await back_up_before_migration(resolve(flags), site.dsn)
+        async with open_database(site.dsn, resolve(flags), size=1):
+            pass
     await (await site.schedule(resolve(flags | {"upgrade_without_backup": True}))).back_up_before_upgrade()
 
 
