@@ -103,8 +103,7 @@ class Tokens:
         if cached is not None and cached.expires_s > time.time():
             return cached
 
-        signer = await self._find_signer(token)
-        claims = _verify(token, signer)
+        claims, signer = await self._decode(token)
         expires_s = _validate_expiry(claims, self._max_lifetime_s)
         caller = _parse_caller(token, claims, signer.role_claims, expires_s)
 
@@ -116,23 +115,28 @@ class Tokens:
 
         Raises the same errors as ``verify_token``.
         """
-        signer = await self._find_signer(token)
-        return _parse_caller(token, _verify(token, signer), signer.role_claims, 0.0)
+        claims, signer = await self._decode(token)
+        return _parse_caller(token, claims, signer.role_claims, 0.0)
 
     async def read_claims(self, token: str) -> dict[str, Any]:
         """Verify a token's signature, issuer and audience, and return its claims. Raises like ``verify_token``."""
-        return _verify(token, await self._find_signer(token))
+        claims, _ = await self._decode(token)
+        return claims
 
-    async def _find_signer(self, token: str) -> _Signer:
-        """Select the signer from a token's issuer and header, without verifying the signature."""
+    async def _decode(self, token: str) -> tuple[dict[str, Any], _Signer]:
+        """Return a token's verified claims, and the signer that its header and issuer select."""
         if len(token) > MAX_TOKEN_LENGTH:
             raise _invalid_token(f"it is longer than {MAX_TOKEN_LENGTH} characters")
 
         with _refuse_unreadable():
             unverified = jwt.decode_complete(token, options={"verify_signature": False})
-        key_id = unverified["header"].get("kid")
-        issuer = unverified["payload"].get("iss")
+        header = unverified["header"]
 
+        signer = await self._find_signer(header.get("kid"), unverified["payload"].get("iss"))
+        return _verify(token, signer, header.get("alg")), signer
+
+    async def _find_signer(self, key_id: str | None, issuer: object) -> _Signer:
+        """Select the signer from a token's unverified key ID and issuer."""
         own_keys = self._file.keys if self._file is not None else {}
         provider = self.provider
         if provider is not None and provider.matches_issuer(issuer) and key_id not in own_keys:
@@ -174,10 +178,9 @@ def _refuse_unreadable() -> Iterator[None]:
         raise _invalid_token("it cannot be read") from error
 
 
-def _verify(token: str, signer: _Signer) -> dict[str, Any]:
+def _verify(token: str, signer: _Signer, algorithm: str | None) -> dict[str, Any]:
     """Verify the signature, audience and issuer, and return the claims. Raises Unauthenticated."""
     with _refuse_unreadable():
-        algorithm = jwt.get_unverified_header(token).get("alg")
         if algorithm not in signer.key.algorithms:
             raise _invalid_token(f"its algorithm (alg) is not {' or '.join(signer.key.algorithms)}")
         try:
