@@ -16,7 +16,7 @@ from google.protobuf.descriptor_pb2 import DescriptorProto
 from google.protobuf.message import DecodeError, Message
 from google.protobuf.unknown_fields import UnknownFieldSet  # type: ignore[import-not-found]  # missing from the stubs
 
-from dispatcher.core.compression import EXPANDS_TOO_MUCH, compute_max_unpacked_bytes, is_gzip
+from dispatcher.core.compression import EXPANDS_TOO_MUCH, expands_too_much, is_gzip
 from dispatcher.core.errors import DamagedLog, describe_damage_remedy
 from dispatcher.core.events import WITH_POSTINGS
 from dispatcher.core.messages import get_descriptor, iter_submessages
@@ -162,14 +162,12 @@ def read_log_part(path: Path, after: int) -> Iterator[pb.Event]:
     with open_log(path, "rb") as file:
         if is_gzip(path):
             # Verify the trailing checksum first, so that a caller that stops early never sees corrupt events.
-            max_bytes = compute_max_unpacked_bytes(path)
             try:
-                size = file.seek(max_bytes + 1)
+                is_too_large = expands_too_much(path)
             except DAMAGE_ERRORS as error:
                 raise damaged_file_error(path, after, f"damaged: {error}") from error
-            if size > max_bytes:
+            if is_too_large:
                 raise LogFileError(f"{path}: {EXPANDS_TOO_MUCH}")
-            file.seek(0)
 
         bodies = _read_bodies(file)
         while True:

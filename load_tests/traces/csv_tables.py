@@ -19,7 +19,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.csv as pa_csv
 
-from dispatcher.core.compression import EXPANDS_TOO_MUCH, compute_max_unpacked_bytes, is_gzip
+from dispatcher.core.compression import EXPANDS_TOO_MUCH, compute_max_unpacked_bytes, expands_too_much, is_gzip
 from load_tests.traces.columns import ARROW_ERRORS
 from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import Tally
@@ -60,7 +60,7 @@ def _open(path: Path) -> IO[bytes]:
 
 
 @lru_cache
-def _check_gzip(path: Path, max_bytes: int, _modified_ns: int) -> None:
+def _check_gzip(path: Path, _max_bytes: int, _modified_ns: int) -> None:
     """Raise TraceError if a gzip file is damaged or expands too much. Each version of a file is checked once.
 
     The parsed rows are no measure of the expansion, because blank lines and dropped rows are not among them.
@@ -74,7 +74,7 @@ def _check_gzip(path: Path, max_bytes: int, _modified_ns: int) -> None:
         try:
             if file.read(2) == GZIP_MAGIC:
                 raise TraceError(f"{path}: is compressed twice: unpack it first")
-            if file.seek(max_bytes + 1) > max_bytes:
+            if expands_too_much(path):
                 raise TraceError(f"{path}: {EXPANDS_TOO_MUCH}")
         except READ_ERRORS as error:
             raise TraceError(f"{path}: is incomplete or damaged ({error}): download or copy it again") from error
