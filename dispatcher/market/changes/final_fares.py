@@ -86,11 +86,13 @@ def is_metered(state: MarketState, job: pb.Job) -> bool:
 
 
 def check_taximeter(state: MarketState, job: pb.Job) -> None:
-    """Raise WrongState if the job has an agreed price or was priced under a policy without taximeters."""
+    """Raise WrongState unless a ride is metered."""
+    if is_metered(state, job):
+        return
+
     if job.has_agreed_fare:
         raise WrongState("NO_TAXIMETER", "this ride has an agreed price, so no taximeter applies", job_id=job.job_id)
-    if not state.get_job_policy(job).payments.taximeter:
-        raise WrongState("NO_TAXIMETER", "this market uses fixed prices, not taximeters", job_id=job.job_id)
+    raise WrongState("NO_TAXIMETER", "this market uses fixed prices, not taximeters", job_id=job.job_id)
 
 
 def _end_here(state: MarketState, job: pb.Job, position: PositionUpdate | None, now_us: int) -> pb.Job:
