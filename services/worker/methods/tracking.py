@@ -4,9 +4,8 @@ import hmac
 
 from google.protobuf.field_mask_pb2 import FieldMask
 
-from dispatcher.core import commands
 from dispatcher.core.commands import Command
-from dispatcher.core.errors import DispatchError, NotFound, WrongState
+from dispatcher.core.errors import NotFound, WrongState
 from dispatcher.core.ids import PSEUDONYM, build_link_secret, parse_link_job_id
 from dispatcher.core.money import get_currency_digits
 from dispatcher.core.times import DAY_US, known_end_us, set_time, timestamp, timestamp_us
@@ -96,7 +95,7 @@ class Tracker:
 
         def view(market: Market) -> pb.Tracking:
             tracking = self._build_tracking(market, queries.jobs(market).get(job_id) or job)
-            tracking.can_rate = is_completed and _is_accepted(market, command, runtime.clock.now())
+            tracking.can_rate = is_completed and bool(market.dry_run(command, runtime.clock.now()))
             write_sentences(tracking, language)
             return tracking
 
@@ -184,13 +183,6 @@ def _not_found_error() -> NotFound:
 def _is_trackable(job: pb.Job, now_us: int) -> bool:
     has_expired = job.state in lifecycle.TERMINAL and now_us > known_end_us(job) + LINK_LIFETIME_US
     return job.HasField("place_time") and not has_expired and not PSEUDONYM.fullmatch(job.client_id)
-
-
-def _is_accepted(market: Market, command: commands.Command, now_us: int) -> bool:
-    try:
-        return bool(market.decide(command, now_us))
-    except DispatchError:
-        return False
 
 
 def _does_rider_pay(job: pb.Job, client_name: str) -> bool:
