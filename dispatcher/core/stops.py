@@ -26,10 +26,14 @@ def find_latest_attempt(job: pb.Job, stop: pb.JobStop) -> pb.JobStop:
     return stop
 
 
+def get_ordered_dropoff(job: pb.Job) -> pb.JobStop:
+    """Return the drop-off as it was ordered, even if it has been retried."""
+    return next((stop for stop in job.stops if stop.purpose == DROPOFF), job.stops[LAST])
+
+
 def get_dropoff(job: pb.Job) -> pb.JobStop:
     """Return the ordered drop-off, or the latest attempt at it."""
-    dropoff = next((stop for stop in job.stops if stop.purpose == DROPOFF), job.stops[LAST])
-    return find_latest_attempt(job, dropoff)
+    return find_latest_attempt(job, get_ordered_dropoff(job))
 
 
 def was_reached(stop: pb.JobStop) -> bool:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from dispatcher.core.price_lists import is_in_hours, is_timed
 from dispatcher.core.reasons import Value, build_reason, nest_reason, to_money_value
-from dispatcher.core.stops import DROPOFF, FIRST, LAST, get_dropoff, get_route, to_point
+from dispatcher.core.stops import FIRST, get_dropoff, get_ordered_dropoff, get_route, to_point
 from dispatcher.core.times import SECOND, duration_us, timestamp_us
 from dispatcher.pricing import tariffs
 from dispatcher.pricing.tariffs import NO_SURCHARGES, Rates, Surcharges, get_full_line, name_tariff
@@ -80,7 +80,7 @@ def compute_job_surcharges(
 
 def _find_deadline_us(job: pb.Job) -> float:
     """Return the ordered drop-off's deadline, or infinity if it has none."""
-    dropoff = next((stop for stop in job.stops if stop.purpose == DROPOFF), job.stops[LAST])
+    dropoff = get_ordered_dropoff(job)
     return timestamp_us(dropoff.before) if dropoff.HasField("before") else inf
 
 
