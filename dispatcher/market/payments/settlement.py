@@ -31,6 +31,7 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.whereabouts import TRAIL_GAP_US, is_ride_pickup
 from dispatcher.pricing import floors
+from dispatcher.pricing.bill import sum_lines
 from dispatcher.pricing.prices import (
     METER,
     TOP_UP,
@@ -178,8 +179,8 @@ def hold_new_bill(
     if checks_meter:
         _check_final_fare(bill, job, Finding(1.0), cash_fare=0)
     if keeps_holds:
-        pay = _compute_still_held(postings, journal.COURIER, 1) - _sum_lines(bill.hold.pay)
-        charge = _compute_still_held(postings, journal.CLIENT, -1) - _sum_lines(bill.hold.charges)
+        pay = _compute_still_held(postings, journal.COURIER, 1) - sum_lines(bill.hold.pay)
+        charge = _compute_still_held(postings, journal.CLIENT, -1) - sum_lines(bill.hold.charges)
         if bill.withhold(pay, charge):
             _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_ODOMETER, 0)
 
@@ -234,7 +235,7 @@ class _Bill:
 
     def compute_platform_pay(self, vouched_pay: int) -> int:
         """Return the pay that is neither covered by the client's charges nor vouched for by an operator."""
-        return max(_sum_lines(self.pay) - max(_sum_lines(self.charges), vouched_pay), 0)
+        return max(sum_lines(self.pay) - max(sum_lines(self.charges), vouched_pay), 0)
 
     def withhold(self, pay: int, charge: int, kind: pb.PriceLineKind.ValueType | None = None) -> bool:
         """Hold up to the given amounts, optionally from one kind of line only. Return whether anything was held."""
@@ -341,8 +342,8 @@ def _settle_job(
     if job.paid_by_hour:  # hourly couriers get no per-job pay, so hold only the expenses
         bill.hold = Hold(job.courier_id, job, pay=expenses, charges=expenses, facts=[*finding.facts])
 
-    held_amount = max(_sum_lines(bill.hold.pay), _sum_lines(bill.hold.charges))
-    if held_amount <= HOLD_TOLERANCE * finding.share * _sum_lines(bill.pay) and not was_absent:
+    held_amount = max(sum_lines(bill.hold.pay), sum_lines(bill.hold.charges))
+    if held_amount <= HOLD_TOLERANCE * finding.share * sum_lines(bill.pay) and not was_absent:
         bill = _Bill.from_event(job, body)  # hold nothing
 
     _check_final_fare(bill, job, finding, cash_fare)
@@ -372,7 +373,7 @@ def _check_final_fare(bill: _Bill, job: pb.Job, finding: Finding, cash_fare: int
         return
 
     fare = job.fare.total.minor_units
-    estimate = fare - _sum_lines(meter_lines)
+    estimate = fare - sum_lines(meter_lines)
     unproven = min(job.end_here_minor_units, ceil(estimate * (1 - finding.share)))
     limit = estimate - unproven if unproven > HOLD_TOLERANCE * finding.share * estimate else estimate
     if meter_lines:
@@ -447,7 +448,7 @@ def _check_fare(
             _add_fact(bill.hold, pb.PLAUSIBILITY_CHECK_FOLLOW_UP, 0)
 
     if isinstance(body, pb.JobFailed) and not by_operator:
-        unserved = ceil(_sum_lines(bill.charges) * (1 - trail.served_share()))
+        unserved = ceil(sum_lines(bill.charges) * (1 - trail.served_share()))
         bill.withhold(unserved, unserved)
 
     if body.fare_waiting.minor_units and any(fact.check == DURATION for fact in finding.facts):
@@ -479,7 +480,7 @@ def _settle_reservation(state: MarketState, body: pb.ReservationEnded) -> Hold:
     """Return a hold on the part of a reservation's compensation that the client does not pay for."""
     pay = journal.to_price_lines(body.postings, journal.COURIER)
     charges = journal.to_price_lines(body.postings, journal.CLIENT)
-    held_pay = _take(pay, _sum_lines(pay) - _sum_lines(charges))
+    held_pay = _take(pay, sum_lines(pay) - sum_lines(charges))
 
     fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS)
     return Hold(body.courier_id, state.jobs[body.job_id], pay=held_pay, facts=[fact])
@@ -566,7 +567,7 @@ def _take(
     lines: Sequence[pb.PriceLine], amount: int, kind: pb.PriceLineKind.ValueType | None = None
 ) -> list[pb.PriceLine]:
     """Remove up to ``amount`` from the lines, last line first, optionally filtered by kind. Return what was removed."""
-    amount = min(amount, _sum_lines(lines))  # a negative line reduces what can be held
+    amount = min(amount, sum_lines(lines))  # a negative line reduces what can be held
     parts: list[pb.PriceLine] = []
     for line in reversed(lines):
         part = min(amount, line.minor_units)
@@ -575,7 +576,3 @@ def _take(
             line.minor_units -= part
             amount -= part
     return parts
-
-
-def _sum_lines(lines: Sequence[pb.PriceLine]) -> int:
-    return sum(line.minor_units for line in lines)
