@@ -42,6 +42,11 @@ def was_reached(stop: pb.JobStop) -> bool:
     return stop.state == pb.STOP_STATE_SERVED or (is_failed_there and not stop.is_called_off)
 
 
+def has_handover(job: pb.Job) -> bool:
+    """Return whether a job was ever handed over to another courier, even if that stop has since been removed."""
+    return any(stop.purpose == pb.STOP_PURPOSE_HANDOVER for stop in job.stops)
+
+
 def to_point(position: pb.Position) -> tuple[float, float]:
     """Return the latitude and longitude of a position."""
     return position.latitude, position.longitude

@@ -1,6 +1,7 @@
 """Price each job under the prices before the recent changes too, so that demand and supply do not blur the effect."""
 
 from dispatcher.core.price_lists import read_prices
+from dispatcher.core.stops import has_handover
 from dispatcher.ledger import journal
 from dispatcher.measures.accumulators import MIN_GROUP
 from dispatcher.measures.records.couriers import CourierRecord
@@ -53,8 +54,7 @@ def find_effect(records: Records, job: pb.Job) -> JobEffect | None:
     baseline = history.prices[0]
     versions = own.version, baseline.version
     tariff = history.client_fares.get(job.client_id) if job.tariff_version else pb.Policy()
-    is_handed_over = any(stop.purpose == pb.STOP_PURPOSE_HANDOVER for stop in job.stops)
-    if is_handed_over or tariff is None or tariff.version != job.tariff_version:
+    if has_handover(job) or tariff is None or tariff.version != job.tariff_version:
         return JobEffect(versions)
 
     context = PricingContext(records.areas.zones, records.policy.zone, tariff.fares)
