@@ -23,8 +23,9 @@ from dispatcher.pricing.surcharges import Shipment, build_surcharge_lines
 from dispatcher.pricing.tariffs import fill_price
 from gig.v1 import pb
 from tests.sizes import costly
-from tests.support.kit import HERE, MarketHarness, intervention, north, spec
+from tests.support.kit import HERE, MarketHarness, intervention, north, place_at, spec
 from tests.support.market import changes
+from tests.support.market.operations import AGREED, to
 from tests.support.phones import PhoneBench
 from tests.support.zones import collection, square
 
@@ -226,6 +227,30 @@ def test_a_client_s_higher_waiting_rate_does_not_lower_the_share_of_a_taximeter_
     terms = {"fares": [RIDE | {"base": 1000, "waiting_per_minute": 200}]}
     harness = drive(terms=terms, persons=1, metres=2500, wait_s=200, longer_m=0, surge=1, meter=1500)
     assert harness.balances() == (share_of(1500), 1500)
+
+
+def hand_over_and_meter(terms):
+    """Hand a ride over, and return the second driver's pay once they have entered the taximeter amount."""
+    harness = PhoneBench(price_list(payments={"taximeter": True}))
+    harness.online()
+    if terms:
+        set_terms(harness, **terms)
+    harness.accept(dropoff=north(5000))
+    harness.progress("PICKED_UP")
+    harness.drive(north(2000), 200)
+
+    harness.online("cy", harness.at)
+    meeting = place_at(harness.at)
+    harness.do(intervention("hand_over_job", "job", assignment=to("cy", AGREED), handover_place=meeting, **BY))
+    harness.progress("COMPLETED", courier_id="cy", stop=1)
+    harness.do(Command(pb.RepriceRideRequest(courier_id="cy", job_id="job", meter_minor_units=1900)))
+    return harness.job().pay.total.minor_units
+
+
+@pytest.mark.parametrize("own_base", [300, 5000])
+def test_a_client_s_tariff_does_not_change_the_metered_pay_after_a_handover(own_base) -> None:
+    pay = hand_over_and_meter({"fares": [RIDE | {"base": own_base}]})
+    assert 0 < pay == pytest.approx(hand_over_and_meter(None), abs=1)
 
 
 def test_an_explanation_subtracts_a_discount() -> None:
