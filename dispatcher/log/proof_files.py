@@ -58,12 +58,16 @@ async def delete_before(pool: asyncpg.Pool, market_id: str, time_us: int, now_us
 
 
 async def _find_first_contestable_us(pool: asyncpg.Pool, market_id: str, now_us: int) -> int:
-    """Return the earliest time of a decision that can still be contested. Each keeps the period of its own policy."""
+    """Return the earliest time of a decision that can still be contested, under its own policy or the current one."""
     rows = await pool.fetch(query("policy_history"), market_id, [POLICY_HISTORY_ID])
     events = [pb.Event.FromString(body) for (body,) in rows]
+    events = [event for event in events if event.HasField("policy_set")]
+    if not events:
+        return now_us
 
-    first_us = end_us = now_us
-    for event in reversed([event for event in events if event.HasField("policy_set")]):
+    first_us = now_us - duration_us(events[-1].policy_set.policy.standing.contest_within)
+    end_us = now_us
+    for event in reversed(events):
         start_us = timestamp_us(event.time)
         period_us = duration_us(event.policy_set.policy.standing.contest_within)
         if now_us - period_us <= end_us:

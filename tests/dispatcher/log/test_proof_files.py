@@ -50,3 +50,20 @@ async def test_a_file_stays_while_its_job_can_be_contested_or_is_under_review(
     await proof_files.save(pool, market_id, "job", "hash", b"image", START)
     await apply_retention(pool, market_id, shorter.privacy, START + days * DAY_US, {"bo": 0})
     assert bool(await proof_files.load(pool, market_id, "job", "hash")) == is_kept
+
+
+@pytest.mark.parametrize(("days", "is_kept"), [(364, True), (366, False)])
+async def test_a_longer_period_for_contests_also_keeps_the_files_of_earlier_jobs(pool, days, is_kept) -> None:
+    harness = MarketHarness()
+    harness.online()
+    harness.serve("job")
+    longer = copy_message(queries.policy(harness.market))
+    longer.standing.contest_within.seconds = 365 * 86_400
+    harness.wait(60)
+    harness.do(Command(pb.SetPolicyRequest(policy=longer, operator_id="olu")))
+
+    market_id = f"proofs-longer-{days}"
+    await restore(pool, market_id, harness.log)
+    await proof_files.save(pool, market_id, "job", "hash", b"image", START)
+    await apply_retention(pool, market_id, longer.privacy, START + days * DAY_US, {"bo": 0})
+    assert bool(await proof_files.load(pool, market_id, "job", "hash")) == is_kept
