@@ -107,7 +107,7 @@ def draft_follow_up(state: MarketState, job: pb.Job, report: pb.StopReported, at
         new_job = reroute(state, old_job, [*route, *(attempts or [build_return_stop(job)])], position, drafts.now_us)
         if is_returning(new_job) and new_job.stops[LAST].place != job.stops[FIRST].place:
             to_pickup = reroute(state, old_job, [*route, _build_return_to(job.stops[FIRST])], position, drafts.now_us)
-            _cap_prices(state, new_job, to_pickup, job.follow_up.return_moved_by)
+            _cap_prices(state, new_job, [to_pickup], job.follow_up.return_moved_by)
     except InvalidField:
         return False
 
@@ -221,18 +221,18 @@ def choose_follow_up(
         if is_return:
             new_stops = [_move_to_chosen_place(state, _replace_attempts_with_return(job, ahead), choice)]
             default_return = ahead[LAST] if is_returning(job) else _build_return_to(job.stops[FIRST])
-            limit_job = reroute(state, current_job, [*behind, default_return], visible_position, now_us)
+            limit_jobs = [reroute(state, current_job, [*behind, default_return], visible_position, now_us)]
+            if is_returning(job):  # the return is already priced, wherever the courier has driven since
+                limit_jobs.append(job)
         else:
             new_stops = _add_attempt(state, current_job, get_stop(current_job, stop.stop_id), ahead, choice, by)
-            limit_job = job
+            limit_jobs = [job]
 
         check_edit(state, job, [*behind, *new_stops], now_us, by_operator=True, may_leave_map=by == pb.ACTOR_OPERATOR)
         new_job = reroute(state, current_job, [*behind, *new_stops], visible_position, now_us)
         check_vehicle(state, new_job, "place")
 
-    _cap_prices(state, new_job, limit_job, by)
-    if is_return and is_returning(job):  # the return is already priced, wherever the courier has driven since
-        _cap_prices(state, new_job, job, by)
+    _cap_prices(state, new_job, limit_jobs, by)
     if is_return and choice.HasField("place"):
         new_job.follow_up.return_moved_by = by
 
@@ -261,7 +261,7 @@ def price_without_follow_ups(state: MarketState, job: pb.Job, at_us: int, contex
 
     with suppress(InvalidField):  # the job must be able to end even if there is no route to this position
         shortened_job = reroute(state, current_job, [*route[:next_index], end], position, context.now_us)
-        _cap_prices(state, shortened_job, job, lifecycle.COURIER)
+        _cap_prices(state, shortened_job, [job], lifecycle.COURIER)
         return shortened_job
     return None
 
@@ -346,11 +346,13 @@ def _replace_attempts_with_return(job: pb.Job, ahead: list[pb.JobStop]) -> pb.Jo
 # --- Pricing and drafting the new route
 
 
-def _cap_prices(state: MarketState, job: pb.Job, limit_job: pb.Job, by: pb.Actor.ValueType) -> None:
-    """Cap a job's fare at that of ``limit_job``. Cap the pay too if the courier made the choice."""
-    job.agreed.fare_adjustment_minor_units -= max(job.fare.total.minor_units - limit_job.fare.total.minor_units, 0)
+def _cap_prices(state: MarketState, job: pb.Job, limit_jobs: Sequence[pb.Job], by: pb.Actor.ValueType) -> None:
+    """Cap a job's fare at the lowest among ``limit_jobs``. Cap the pay too if the courier made the choice."""
+    max_fare = min(limit.fare.total.minor_units for limit in limit_jobs)
+    job.agreed.fare_adjustment_minor_units -= max(job.fare.total.minor_units - max_fare, 0)
     if by == lifecycle.COURIER:
-        job.agreed.pay_adjustment_minor_units -= max(job.pay.total.minor_units - limit_job.pay.total.minor_units, 0)
+        max_pay = min(limit.pay.total.minor_units for limit in limit_jobs)
+        job.agreed.pay_adjustment_minor_units -= max(job.pay.total.minor_units - max_pay, 0)
     set_bill(state, job)
 
 
