@@ -262,7 +262,7 @@ async def list_reviews(pool: asyncpg.Pool, market_id: str, before: int, limit: i
 
 # The maximum number of text matches, and of jobs per person, that a search returns. The newest are kept.
 MAX_SEARCH_RESULTS = 1_000
-# Limits for substring searches on client IDs: the number of clients, and the number of recent jobs per client.
+# The maximum number of clients whose jobs a search by part of an ID or by profile returns.
 MAX_CLIENTS = 50
 
 

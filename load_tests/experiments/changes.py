@@ -4,7 +4,6 @@ import re
 from collections.abc import Iterator
 
 from dispatcher.core.plugins import KINDS
-from dispatcher.core.price_lists import read_prices
 from dispatcher.policy.defaults import with_defaults
 from dispatcher.policy.document import LABELS, diff_policies
 from gig.v1 import pb
@@ -36,8 +35,7 @@ def list_changes(experiment: Experiment, trace: Trace) -> dict[str, list[str]]:
 def list_policy_changes(before: pb.Policy, after: pb.Policy) -> list[str]:
     """Return a phrase for each section or parameter that differs, such as "surge (added)"."""
     old, new = (
-        {field.name: value for field, value in read_prices(with_defaults(policy)).ListFields()}
-        for policy in (before, after)
+        {field.name: value for field, value in with_defaults(policy).ListFields()} for policy in (before, after)
     )
     rows = diff_policies(before, after)
 
