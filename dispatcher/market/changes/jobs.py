@@ -413,7 +413,7 @@ def limit_prices(job: pb.Job, new_job: pb.Job, *, keeps_fare: bool) -> None:
     """Keep the pay on ``new_job`` from falling below the accepted pay. With ``keeps_fare``, also cap the fare."""
     priced_job = copy_message(new_job)
     fare = copy_cheapest(job.fare, priced_job.fare) if keeps_fare else priced_job.fare
-    keeps_pay = job.state in lifecycle.HELD and job.pay.total.minor_units >= priced_job.pay.total.minor_units
+    keeps_pay = job.state in lifecycle.HELD and job.pay.total.minor_units > priced_job.pay.total.minor_units
     pay = job.pay if keeps_pay else priced_job.pay
 
     keeps_surge = not priced_job.HasField("surge") and (sum_surge(fare) or sum_surge(pay))

@@ -9,9 +9,10 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core.commands import Command
+from dispatcher.core.commands import Command, PositionUpdate
 from dispatcher.core.errors import InvalidField, PolicyError
 from dispatcher.core.price_lists import read_prices
+from dispatcher.core.roles import Role
 from dispatcher.explain.notice import build_short_notice
 from dispatcher.explain.sentences import FARE, explain_price
 from dispatcher.languages.reasons import format_record_reason
@@ -23,7 +24,7 @@ from dispatcher.pricing.surcharges import Shipment, build_surcharge_lines
 from dispatcher.pricing.tariffs import fill_price
 from gig.v1 import pb
 from tests.sizes import costly
-from tests.support.kit import HERE, MarketHarness, intervention, north, place_at, spec
+from tests.support.kit import HERE, MarketHarness, Phone, intervention, north, place_at, spec
 from tests.support.market import changes
 from tests.support.market.operations import AGREED, to
 from tests.support.phones import PhoneBench
@@ -229,7 +230,7 @@ def test_a_client_s_higher_waiting_rate_does_not_lower_the_share_of_a_taximeter_
     assert harness.balances() == (share_of(1500), 1500)
 
 
-def hand_over_and_meter(terms):
+def hand_over_and_meter(*, terms, is_dropped, end_metres):
     """Hand a ride over, and return the second driver's pay once they have entered the taximeter amount."""
     harness = PhoneBench(price_list(payments={"taximeter": True}))
     harness.online()
@@ -242,15 +243,26 @@ def hand_over_and_meter(terms):
     harness.online("cy", harness.at)
     meeting = place_at(harness.at)
     harness.do(intervention("hand_over_job", "job", assignment=to("cy", AGREED), handover_place=meeting, **BY))
-    harness.progress("COMPLETED", courier_id="cy", stop=1)
-    harness.do(Command(pb.RepriceRideRequest(courier_id="cy", job_id="job", meter_minor_units=1900)))
+    if is_dropped:
+        about = {"client_id": "ann", "job_id": "job"}
+        by_desk = {"role": Role.OPERATOR, "caller_id": "olu"}
+        harness.do(Command(pb.QuoteChangeRequest(**about, stops={}), **by_desk))
+        harness.do(Command(pb.ChangeJobRequest(**about, change_id=harness.job().change.change_id), **by_desk))
+    else:
+        harness.progress("COMPLETED", courier_id="cy", stop=1)
+
+    harness.wait(200)
+    request = pb.RepriceRideRequest(courier_id="cy", job_id="job", meter_minor_units=1900, ends_here=end_metres != 5000)
+    harness.do(Command(request, live=Phone(PositionUpdate(*north(end_metres), harness.now))))
     return harness.job().pay.total.minor_units
 
 
-@pytest.mark.parametrize("own_base", [300, 5000])
-def test_a_client_s_tariff_does_not_change_the_metered_pay_after_a_handover(own_base) -> None:
-    pay = hand_over_and_meter({"fares": [RIDE | {"base": own_base}]})
-    assert 0 < pay == pytest.approx(hand_over_and_meter(None), abs=1)
+@pytest.mark.parametrize("own_rates", [{"base": 300}, {"base": 5000}, {"per_km": 50}, {"per_km": 900}])
+@pytest.mark.parametrize(("is_dropped", "end_metres"), [(False, 5000), (False, 4000), (False, 6000), (True, 5000)])
+def test_a_client_s_tariff_does_not_change_the_metered_pay_after_a_handover(own_rates, is_dropped, end_metres) -> None:
+    ride = {"is_dropped": is_dropped, "end_metres": end_metres}
+    pay = hand_over_and_meter(terms={"fares": [RIDE | own_rates]}, **ride)
+    assert 0 < pay == pytest.approx(hand_over_and_meter(terms=None, **ride), abs=1)
 
 
 def test_an_explanation_subtracts_a_discount() -> None:
