@@ -12,14 +12,16 @@ from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto
 from google.protobuf.message import Message
 
+from dispatcher.core.formatting import pluralise
 from dispatcher.core.messages import load_comments
 from dispatcher.core.roles import APP_ROLES, Role
 from dispatcher.core.validation.json_values import AS_STRINGS
 from dispatcher.core.validation.rules import describe_field_rules
+from gig.v1 import pb
 from services.calls.json_requests import NotJson, parse
 from services.calls.methods import METHOD_TABLE, Method
 from services.cli.connection import RunningServer, with_server
-from services.cli.failures import USAGE, fail
+from services.cli.failures import FAILED, USAGE, fail
 from services.cli.operate.lookups import to_dict
 
 Name = Annotated[
@@ -48,6 +50,9 @@ def call(
     request_id yourself. Amounts are in minor units, such as cents. To fetch the next page of a list, pass its
     next_page_token as page_token.
 
+    If Intervene or ImportJobs rejects an item or leaves one unprocessed, the command prints the response and exits with
+    code 1. The other items still take effect.
+
     For example:
 
     gig call OperationsService/GetClientLimits '{"client_id": "bakery"}'
@@ -72,7 +77,31 @@ def call(
             for response in client.stream(request):
                 print(json.dumps(to_dict(response), ensure_ascii=False), flush=True)
         else:
-            print(json.dumps(to_dict(client.call(request)), ensure_ascii=False, indent=2))
+            response = client.call(request)
+            print(json.dumps(to_dict(response), ensure_ascii=False, indent=2), flush=True)
+            if problems := list(_describe_unfinished_items(response)):
+                fail("\n".join(problems), FAILED)
+
+
+def _describe_unfinished_items(response: Message) -> Iterator[str]:
+    """Yield lines about the items that a batch request rejected or did not reach, although the RPC itself succeeded."""
+    match response:
+        case pb.InterveneResponse():
+            errors = [f"{result.id}: {result.error}" for result in response.results if result.error]
+            if errors:
+                yield f"{len(errors)} of {pluralise(len(response.results), 'item')} refused"
+                yield from errors
+            if response.left_out:
+                count = pluralise(response.left_out, "more item")
+                yield f"{count} left: run the command again without the completed items"
+
+        case pb.ImportJobsResponse():
+            errors = [f"Row {row.row}: {row.error.message}" for row in response.rows if row.HasField("error")]
+            if errors:
+                yield f"{pluralise(len(errors), 'row')} refused"
+                yield from errors
+            if response.next_page_token:
+                yield "the file has more rows: pass next_page_token as page_token, or use `gig job import`"
 
 
 def _find_method(name: str) -> Method:

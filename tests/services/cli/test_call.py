@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from base64 import b64encode
 from collections.abc import AsyncIterator, Awaitable, Callable
 
 import pytest
@@ -92,6 +93,58 @@ async def test_a_refusal_names_the_field_of_the_request(call: Caller) -> None:
     refused = await call("OperationsService/SetClientLimits", '{"client_id": "ann"}')
     assert (refused.exit_code, " reason: " in refused.stderr) == (USAGE, True)
     assert (await call("JobService/GetJob", '{"job_id": "unknown"}')).exit_code == FAILED
+
+
+async def test_a_rejected_item_fails_the_command_but_not_the_other_items(market: HandMarket, call: Caller) -> None:
+    job_id = (await market.jobs.PlaceJob(place_request("ann", HERE))).job.job_id
+    cancel = {"kind": "INTERVENTION_KIND_CANCEL_JOB", "reason": "flood"}
+    valid = await call("OperationsService/Intervene", json.dumps(cancel | {"job_ids": [job_id], "preview": True}))
+    assert (valid.exit_code, valid.stderr) == (0, "")
+
+    for preview in (True, False):
+        request = cancel | {"job_ids": ["unknown", job_id], "preview": preview}
+        ended = await call("OperationsService/Intervene", json.dumps(request))
+        assert ended.exit_code == FAILED
+        assert ended.stderr == "gig: 1 of 2 items refused\nunknown: there is no job 'unknown'\n"
+
+    rejected, cancelled = json.loads(ended.stdout)["results"]
+    assert (rejected["error_reason"], cancelled["job"]["state"]) == ("JOB_NOT_FOUND", "JOB_STATE_CANCELLED")
+
+
+async def test_a_selection_over_the_limit_fails_the_command(market: HandMarket, call: Caller, monkeypatch) -> None:
+    monkeypatch.setattr("services.worker.methods.interventions.MAX_ITEMS", 1)
+    for client_id in ("ann", "ben"):
+        await market.jobs.PlaceJob(place_request(client_id, HERE))
+    selection = {"states": ["JOB_STATE_QUEUED"]}
+    request = json.dumps({"kind": "INTERVENTION_KIND_CANCEL_JOB", "reason": "flood", "selection": selection})
+
+    first = await call("OperationsService/Intervene", request)
+    assert (first.exit_code, json.loads(first.stdout)["left_out"]) == (FAILED, 1)
+    assert "1 more item left" in first.stderr
+    assert (await call("OperationsService/Intervene", request)).exit_code == 0
+
+
+async def import_rows(call: Caller, *addresses: str, page_token: str = "") -> Result:
+    rows = [f'R{number},"40.7527, -73.9772","{address}"' for number, address in enumerate(addresses)]
+    content = b64encode("\n".join(["Reference,Pickup,Address", *rows]).encode()).decode()
+    request = {"client_id": "bakery", "content": content, "page_token": page_token}
+    return await call("JobService/ImportJobs", json.dumps(request))
+
+
+async def test_a_rejected_row_fails_the_command(call: Caller) -> None:
+    ended = await import_rows(call, "")
+    assert (ended.exit_code, json.loads(ended.stdout)["rows"][0]["status"]) == (FAILED, "IMPORT_STATUS_ERROR")
+    assert "Row 2: " in ended.stderr
+
+
+async def test_an_import_fails_the_command_until_its_last_page(call: Caller, monkeypatch) -> None:
+    monkeypatch.setattr("office.imports.handlers.MAX_PAGE_ROWS", 1)
+    addresses = ("40.7580, -73.9855", "40.7590, -73.9845")
+    first = await import_rows(call, *addresses)
+    assert (first.exit_code, "the file has more rows" in first.stderr) == (FAILED, True)
+
+    last = await import_rows(call, *addresses, page_token=json.loads(first.stdout)["next_page_token"])
+    assert (last.exit_code, json.loads(last.stdout)["rows"][0]["status"]) == (0, "IMPORT_STATUS_PLACED")
 
 
 async def test_a_client_calls_about_themselves_and_a_stream_prints_lines(market: HandMarket, call: Caller) -> None:

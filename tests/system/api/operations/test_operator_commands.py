@@ -83,7 +83,8 @@ async def test_a_waiting_job_is_retried_but_cannot_be_delayed(server, jobs, name
     job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
     retry = partial(intervene, server, "RETRY_MATCHING", job_ids=[job_id])
     assert (await retry())["job"]["state"] == "JOB_STATE_QUEUED"
-    assert "delay: only applies to" in (await retry(delay="300s"))["error"]
+    with pytest.raises(RuntimeError, match=f"{job_id}: delay: only applies to"):
+        await retry(delay="300s")
 
 
 async def test_the_limit_of_a_client_is_set_shown_and_reset(server, jobs, name, island) -> None:
