@@ -29,7 +29,7 @@ from gig.client import WrongState
 from gig.v1 import pb
 from services.cli import options
 from services.cli.connection import RunningServer, to_command_terms, with_server
-from services.cli.failures import USAGE, fail, report_violations, warn
+from services.cli.failures import FAILED, USAGE, fail, report_violations, warn
 from services.cli.operate import lookups
 from services.cli.operate.lookups import describe_reservation_and_change
 from services.cli.output import print_table
@@ -231,9 +231,15 @@ def cancel(
     else:
         _print_cancellations(response, preview=preview)
 
+    if response.left_out:
+        count = pluralise(response.left_out, "more item")
+        warn(f"{count} left: run the command again without the completed items")
+
     refusals = [f"{result.id}: {to_command_terms(result.error)}" for result in response.results if result.error]
     count = pluralise(len(response.results), "item")
     report_violations(() if as_json else refusals, len(refusals), f"of {count} refused")
+    if response.left_out:
+        raise typer.Exit(FAILED)
 
 
 def _print_cancellations(response: pb.InterveneResponse, *, preview: bool) -> None:
@@ -242,10 +248,6 @@ def _print_cancellations(response: pb.InterveneResponse, *, preview: bool) -> No
     for result in response.results:
         if not result.error:
             typer.echo(f"{result.id}: {' '.join(result.effects) if preview else 'done'}")
-
-    if response.left_out:
-        count = pluralise(response.left_out, "more item")
-        warn(f"{count} left: run the command again without the completed items")
 
 
 @job_app.command()
