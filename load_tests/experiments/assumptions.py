@@ -142,9 +142,9 @@ def _describe_pay_periods(experiment: Experiment) -> Iterator[str]:
     for variant in experiment.variants:
         if list_floors_settled_by(pb.SETTLED_BY_PAY_PERIOD, variant.policy):
             yield (
-                f"Pay period: {variant.label} settles a floor on each courier's work within one replay (one day with"
-                " --daily). If that is less than a pay period, good days cannot offset bad ones, so top-ups are"
-                " overstated. Replay whole pay periods with recorded shifts, without --daily."
+                f"Pay period: {variant.label} settles a floor on each courier's work within this replay. If that is"
+                " less than a pay period, good days cannot offset bad ones, so top-ups are overstated. Replay whole"
+                " pay periods with recorded shifts."
             )
 
 

@@ -8,8 +8,11 @@ from zoneinfo import ZoneInfo
 
 import typer
 
+from dispatcher.core.times import DAY_US
 from dispatcher.measures.units import format_value
 from dispatcher.policy import VARIANT_OPTION
+from dispatcher.pricing.floors import list_floors_settled_by
+from gig.v1 import pb
 from load_tests.experiments.assumptions import format_assumptions, list_assumptions
 from load_tests.experiments.comparison import SERVICE_PARTS, Findings, average_days, build_differences_table
 from load_tests.experiments.days import count_requests_by_day, find_full_days, parse_time_zone, prepare_day_experiment
@@ -52,6 +55,19 @@ from services.runtime.progress import ProgressCallback, progress_bar
 # --- Day by day
 
 SUMMARY_FILE = "days.json"
+
+
+def _reject_split_pay_periods(experiment: Experiment) -> None:
+    """Exit with code 2 if a floor is settled over more than a day, because each daily replay would settle it alone."""
+    for variant in experiment.variants:
+        fits_in_day = 0 < variant.policy.pay_period.length.ToMicroseconds() <= DAY_US
+        if list_floors_settled_by(pb.SETTLED_BY_PAY_PERIOD, variant.policy) and not fits_in_day:
+            fail(
+                f"--daily: {variant.label} settles a floor per pay period, in which good days offset bad ones, so"
+                " separate days would overstate its top-ups. Leave out --daily, and replay whole pay periods with"
+                " recorded shifts",
+                USAGE,
+            )
 
 
 def _replay_days(
@@ -200,6 +216,8 @@ def replay(
         conditions = Conditions(tuple(range(1, (seeds or 1) + 1)), behaviour, logs, roads, window, audit)
         policy_variants = parse_variants(policy_texts or [get_default_policy(trace.metadata)])
         experiment = prepare_experiment(folder, trace, policy_variants, conditions)
+        if daily:
+            _reject_split_pay_periods(experiment)
 
         error = measure_travel_error(trace, experiment.roads)
         if not as_json:

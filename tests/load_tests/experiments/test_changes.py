@@ -123,3 +123,17 @@ def test_daily_replays_give_the_mean_effect_with_its_interval(tmp_path) -> None:
     (row,) = (row for row in rows if row["measure"] == measure)
     expected = (np.mean(days), *stats.ttest_1samp(days, 0).confidence_interval())
     assert (row["difference"], row["low"], row["high"]) == pytest.approx(expected)
+
+
+@pytest.mark.parametrize(("length", "is_rejected"), [("1209600s", True), (None, True), ("86400s", False)])
+def test_daily_replays_do_not_split_a_pay_period(tmp_path, length, is_rejected) -> None:
+    write_trace(TRACE.source(), tmp_path / "day")
+    period = f'pay_period = {{ length = "{length}" }}' if length else ""
+    floor = '{ counts = "COUNTED_WORK_ENGAGED", settled = "SETTLED_BY_PAY_PERIOD", rates = [{ per_hour = 1800 }] }'
+    (tmp_path / "law.toml").write_text(f'extends = "plain"\n{period}\nfloors = [{floor}]')
+    options = ["--daily", "--policy", f"{tmp_path}/law.toml", "--processes", "1", "--out", str(tmp_path / "out")]
+
+    done = CliRunner().invoke(app(), ["replay", str(tmp_path / "day"), *options])
+
+    assert done.exit_code == (2 if is_rejected else 0)
+    assert ("Leave out --daily" in done.stderr) == is_rejected
