@@ -37,7 +37,12 @@ from load_tests.experiments.changes import describe_changes, list_policy_changes
 from load_tests.experiments.comparison import Findings
 from load_tests.experiments.design import Experiment, Variant
 from load_tests.experiments.experiment import run_experiment
-from load_tests.experiments.floor_rates import describe_floor_rates, load_variant_policy, use_nearest_rates
+from load_tests.experiments.floor_rates import (
+    describe_floor_rates,
+    load_variant_policy,
+    require_covered_jobs,
+    use_nearest_rates,
+)
 from load_tests.experiments.options import Out, Processes, Ray, WindowText, open_workers
 from load_tests.experiments.parameters import parse_parameter, with_values
 from load_tests.experiments.preparing import choose_behaviour, copy_trace, print_warning
@@ -95,6 +100,7 @@ class Rules:
         pricing: The names of the pricing plugins used in the log.
         is_simulated: Whether the log was written by a replay or a demo.
         days: The local dates of the log's first and last event, in ISO 8601.
+        kinds: The kinds of the log's jobs.
     """
 
     policy: pb.Policy
@@ -107,6 +113,7 @@ class Rules:
     is_simulated: bool
     event_count: int
     days: tuple[str, str]
+    kinds: frozenset[int]
 
 
 def read_rules(log: Path) -> Rules:
@@ -115,6 +122,7 @@ def read_rules(log: Path) -> Rules:
     zones: list[str] = []
     matchers = set[str]()
     pricing = set[str]()
+    kinds = set[int]()
     is_simulated = False
     first_us = None
     for event in read_log(log):
@@ -127,6 +135,7 @@ def read_rules(log: Path) -> Rules:
         elif event.round_settled.matcher:
             matchers.add(event.round_settled.matcher)
         elif event.HasField("job_placed"):
+            kinds.add(event.job_placed.job.kind)
             pricing.update(
                 line.rule for line in event.job_placed.job.fare.lines if line.kind == pb.PRICE_LINE_KIND_PLUGIN
             )
@@ -146,6 +155,7 @@ def read_rules(log: Path) -> Rules:
         pricing=frozenset(pricing),
         is_simulated=is_simulated,
         event_count=event.sequence,
+        kinds=frozenset(kinds),
     )
 
 
@@ -299,6 +309,7 @@ def counterfactual(
         with progress_bar(f"Reading {log.name}"):
             rules = read_rules(log)
         proposed = _build_changed_policy(rules, rules.last_policy, change, policy)
+        require_covered_jobs(policy or "--set", rules.last_policy, proposed, rules.kinds)
         reasons = list_unevaluated(rules.last_policy, proposed) + (["--behaviour"] if behaviour else [])
         if not reasons:
             period = _parse_repricing_window(window, log, proposed)

@@ -9,6 +9,7 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.time_zones import to_local_day
 from dispatcher.pricing.floors import AMOUNTS, find_doubtful_rates, find_start_day, get_rates_on
 from gig.v1 import pb
+from load_tests.experiments.changes import list_policy_changes
 from load_tests.simulation.replay.window import find_default_window, get_market_zone
 from load_tests.traces.reading import Trace
 
@@ -109,3 +110,20 @@ def describe_floor_rates(label: str, policy: pb.Policy, first_day: str, last_day
     doubtful_rates = find_doubtful_rates(policy.floors, last_day)
     for day in dict.fromkeys(rate.row.last_day for rate in doubtful_rates if rate.is_expired):
         yield f"Pay floor: {label} keeps its rates of {day} after that day, because no later ones are known."
+
+
+def require_covered_jobs(label: str, baseline: pb.Policy, policy: pb.Policy, kinds: Collection[int]) -> None:
+    """Raise PolicyError if a policy only adds floors for a kind of job that is not among ``kinds``."""
+    added = [floor for floor in policy.floors if floor not in baseline.floors]
+    if not added or any(not floor.kind or floor.kind in kinds for floor in added):
+        return
+
+    relevant = copy_message(policy)
+    del relevant.floors[:]
+    relevant.floors.extend(floor for floor in policy.floors if floor not in added)
+    if not list_policy_changes(baseline, relevant):
+        covered = "rides" if added[0].kind == pb.JOB_KIND_RIDE else "deliveries"
+        raise PolicyError(
+            f"{label}: its pay floor covers only {covered}, and there are none, so it would change nothing. Choose a"
+            " law for the other kind of job, or correct the kind in the trace or its layout file"
+        )

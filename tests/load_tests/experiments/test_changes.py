@@ -137,3 +137,20 @@ def test_daily_replays_do_not_split_a_pay_period(tmp_path, length, is_rejected) 
 
     assert done.exit_code == (2 if is_rejected else 0)
     assert ("Leave out --daily" in done.stderr) == is_rejected
+
+
+@pytest.mark.parametrize(
+    ("kind", "law", "covered"), [("ride", "seattle", "deliveries"), ("delivery", "nyc-tlc", "rides")]
+)
+def test_a_law_for_another_kind_of_job_is_rejected(tmp_path, kind, law, covered) -> None:
+    requests = pl.DataFrame(TRACE.requests).with_columns(kind=pl.lit(kind)).to_arrow().cast(TRACE.requests.schema)
+    trace = replace(TRACE, requests=requests)
+    with pytest.raises(research.PolicyError, match=f"covers only {covered}"):
+        research.compare(trace, ["plain", f"plain+statute={law}"], behaviour="fixed+reactions")
+
+    research.compare(trace, ["plain"], seeds=1, behaviour="fixed", out=tmp_path, logs=True)
+    log = tmp_path / "cells/plain/seed-1/events.log.gz"
+    options = ["--policy", f"plain+statute={law}", "--out", str(tmp_path / "what-if")]
+    done = CliRunner().invoke(app(), ["counterfactual", str(log), *options])
+    assert done.exit_code
+    assert f"covers only {covered}" in done.stderr
