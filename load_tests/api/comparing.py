@@ -92,8 +92,8 @@ def compare(
         window: The measurement window, such as "2025-05-16T18:00..2025-05-16T20:00". Either end can be omitted, and
             times without an offset use the first variant's time zone. By default, it runs from the first request to
             the last. Jobs placed within the window are counted in full, even if they end later.
-        out: Output directory for the tables and report. Completed replays in it are reused. By default, nothing is
-            saved.
+        out: Output directory for the tables and report. Completed replays in it are reused, unless they run your own
+            plugins. By default, nothing is saved.
         processes: The number of replays to run in parallel. By default, they run sequentially in the current process.
             Scripts that use more than one process need an ``if __name__ == "__main__":`` guard.
         ray: The Ray cluster to run on: "local", "auto" or an address. If you have already called ``ray.init``, that
@@ -160,8 +160,8 @@ def replay(
         seed: The random seed, a non-negative integer.
         behaviour: The behaviour model; see ``compare``.
         window: The measurement window; see ``compare``.
-        out: Output directory for the tables and report. A completed replay in it is reused. By default, nothing is
-            saved.
+        out: Output directory for the tables and report. A completed replay in it is reused, unless it runs your own
+            plugins. By default, nothing is saved.
         audit: Whether to run the algorithm audit. See ``Results.audits``.
 
     Returns:

@@ -8,7 +8,7 @@ from dispatcher.core.plugins import NO_PLUGINS, Plugins
 from dispatcher.measures import Window
 from geo.travel.roads.table import RoadTable
 from gig.v1 import pb
-from load_tests.experiments.provenance import code_digest, pack_plugins
+from load_tests.experiments.provenance import code_digest, has_user_code, pack_plugins
 from load_tests.simulation.behaviour.settings import Behaviour
 from load_tests.traces.errors import ExperimentError
 from load_tests.traces.writing import FILES
@@ -83,6 +83,7 @@ class Run:
     Attributes:
         digest: A hash of all inputs that affect the result, used as the cache key.
         plugins: The plugins, serialised by ``pack_plugins``.
+        has_user_code: Whether a plugin may read inputs that ``digest`` does not cover, such as files.
     """
 
     label: str
@@ -95,6 +96,7 @@ class Run:
     own_travel: bool
     keeps_log: bool
     plugins: bytes
+    has_user_code: bool
     zones: str = ""
     roads: RoadTable | None = None
     window: Window | None = None
@@ -137,6 +139,7 @@ def plan_runs(experiment: Experiment, out: Path) -> list[Run]:
                     own_travel=experiment.own_travel,
                     keeps_log=experiment.keeps_logs,
                     plugins=plugin_bytes,
+                    has_user_code=has_user_code(variant.plugins),
                     zones=experiment.zones,
                     roads=experiment.roads,
                     window=experiment.window,

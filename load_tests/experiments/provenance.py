@@ -11,7 +11,7 @@ import platform
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from functools import cache, lru_cache
+from functools import cache, lru_cache, partial
 from importlib import import_module
 from importlib.util import find_spec
 from io import BytesIO
@@ -54,6 +54,20 @@ def hash_sources(folders: Mapping[str, Sequence[Path]]) -> str:
         content = sources[name].read_bytes().replace(b"\r\n", b"\n")
         hasher.update(name.encode() + b"\0" + hashlib.sha256(content).digest())
     return hasher.hexdigest()
+
+
+def has_user_code(plugins: Plugins) -> bool:
+    """Return whether any plugin is something other than one of our functions with numeric arguments."""
+    return not all(_is_built_in(plugin.function) for plugin in plugins.list_active())
+
+
+def _is_built_in(function: object) -> bool:
+    if isinstance(function, partial):
+        arguments = (*function.args, *function.keywords.values())
+        return _is_built_in(function.func) and all(isinstance(argument, int | float) for argument in arguments)
+
+    is_plain = isinstance(function, FunctionType) and function.__closure__ is None
+    return is_plain and (function.__module__ or "").partition(".")[0] in PACKAGES
 
 
 def pack_plugins(plugins: Plugins) -> bytes:

@@ -27,6 +27,7 @@ class RayWorkers(Workers):
     """
 
     def __init__(self) -> None:
+        super().__init__()
         cloudpickle.register_pickle_by_value(ray_node)
         self._versions = ray_node.get_installed_versions()
         self._traces: dict[Path, Any] = {}

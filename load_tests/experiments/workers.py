@@ -31,12 +31,15 @@ class Advance(Protocol):
 class Workers(ABC):
     """An executor that runs replays in parallel. Results do not depend on where a replay runs."""
 
+    def __init__(self) -> None:
+        self._replayed: set[tuple[Path, str]] = set()
+
     def execute(self, runs: Sequence[Run], report: ProgressCallback = ignore_progress) -> None:
         """Execute any runs that are not yet complete, and write the results to each run's directory.
 
         If a run fails, its error is re-raised here. Results from runs that have already finished are kept.
         """
-        pending_runs = [run for run in runs if not is_done(run)]
+        pending_runs = [run for run in runs if not self._can_reuse(run)]
         already_done = len(runs) - len(pending_runs)
         total = max(len(runs), 1)
         progress = 0.0
@@ -51,6 +54,11 @@ class Workers(ABC):
         advance(0)
         if pending_runs:
             self._replay(pending_runs, advance)
+            self._replayed.update((run.folder, run.digest) for run in pending_runs)
+
+    def _can_reuse(self, run: Run) -> bool:
+        # A plugin can read files, even from native code, and they may have changed since an earlier command.
+        return is_done(run) and (not run.has_user_code or (run.folder, run.digest) in self._replayed)
 
     @abstractmethod
     def _replay(self, runs: Sequence[Run], advance: Advance) -> None:
@@ -73,6 +81,7 @@ class ProcessWorkers(Workers):
     """
 
     def __init__(self, processes: int = 1) -> None:
+        super().__init__()
         self._processes = processes
         self._pool: ProcessPool | None = None
         self._shares: Any = None

@@ -237,3 +237,20 @@ def test_a_counterfactual_names_the_plug_ins_of_the_log_that_it_lacks(here: Path
     assert json.loads(given.stdout)["missing_plugins"] == ["pricing mine:flat"]
     shares = [json.loads(ended.stdout)["fidelity"]["same_courier_share"] for ended in (without, given)]
     assert shares[0] < shares[1] == 1
+
+
+def test_a_plugin_runs_again_when_its_data_may_have_changed(tmp_path: Path) -> None:
+    data = tmp_path / "pay.txt"
+    trace = research.generate_trace(requests=3, couriers=3, hours=(17, 18))
+    variants = ["plain+pay=personalised_pay:20", research.Variant("flat", pay=lambda _: int(data.read_text()))]
+
+    written = set()
+    for pay in (700, 900):
+        data.write_text(str(pay))
+        with pytest.warns(UserWarning, match="prices or pay vary"):
+            results = research.compare(trace, variants, seeds=1, behaviour="fixed", out=tmp_path)
+        assert results.jobs.filter(policy="flat")["pay_minor"].min() == pay
+        (built_in,) = tmp_path.glob("cells/plain*/seed-1/outcome.json")
+        written.add(built_in.stat().st_mtime_ns)
+
+    assert len(written) == 1
