@@ -10,7 +10,9 @@ from functools import cached_property
 
 import pyarrow as pa
 import pyarrow.compute as pc
+from babel import Locale, UnknownLocaleError
 from babel.core import get_global
+from babel.numbers import get_decimal_symbol
 
 from dispatcher.core.money import get_currency_digits
 from load_tests.traces.columns import is_text
@@ -161,9 +163,17 @@ class NumberReader:
             is_typed = other == "," or pc.any(pc.and_(is_grouped, pc.not_equal(texts, cells))).as_py()
             if digits == 0 and has_fraction:
                 evidence.certain.add(separator)
-            elif digits < 3 and (is_typed or not _has_coins(self.currency)):
+            elif digits < 3 and (is_typed or _suggests_grouping(self.currency)):
                 evidence.by_currency.add(separator)
         return evidence
+
+
+def _suggests_grouping(currency: str) -> bool:
+    """Return whether a bare 980.000 is more likely to mean 980,000, as in rupiah, than 980, as in dollars or yen."""
+    with suppress(UnknownLocaleError, ValueError):  # a code starts with its country, if it has one
+        if get_decimal_symbol(Locale.parse(f"und_{currency[:2]}")) == ".":
+            return False
+    return not _has_coins(currency)
 
 
 def _has_coins(currency: str) -> bool:
