@@ -3,6 +3,8 @@
 Only a cell such as "1.200" or "1,200" has two possible values. The other cells of its file decide between them.
 """
 
+import re
+import unicodedata
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -12,7 +14,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 from babel import Locale, UnknownLocaleError
 from babel.core import get_global
-from babel.numbers import get_decimal_symbol
+from babel.numbers import get_decimal_symbol, is_currency
 
 from dispatcher.core.money import get_currency_digits
 from load_tests.traces.columns import is_text
@@ -65,6 +67,8 @@ class NumberReader:
     has_semicolons: bool = False
     advice: str = SAVE_ADVICE
     _chosen: dict[str, str] = field(default_factory=dict)
+    # The first currency code (True) and symbol (False) in the file. One currency can be written both ways.
+    _signs: dict[bool, str] = field(default_factory=dict)
 
     def normalise(self, table: pa.Table) -> pa.Table:
         """Return a batch with plain numbers, and other cells unchanged. Raise TraceError if a cell is ambiguous."""
@@ -85,6 +89,9 @@ class NumberReader:
         if is_plain and separator == ".":
             return column
 
+        if name in self.amounts and not is_plain:
+            self._check_currency(column, name)
+
         texts = column if is_plain else self._strip(column, name)
         if not separator and len(ambiguous := texts.filter(pc.match_substring_regex(texts, AMBIGUOUS))):
             separator = self._chosen[name] = self._choose(column, name, ambiguous[0].as_py())
@@ -97,6 +104,25 @@ class NumberReader:
             plain = pc.replace_substring(pc.replace_substring_regex(texts, GROUPING[notation], ""), ",", ".")
             result = pc.if_else(_fits(texts, notation), plain, result)
         return result
+
+    def _check_currency(self, column: pa.ChunkedArray, name: str) -> None:
+        """Raise TraceError if an amount is in another currency. Without a currency, the signs must agree."""
+        cells = column.unique()
+        cells = cells.filter(pc.match_substring_regex(cells, r"\d"))
+        signs = pc.struct_field(pc.extract_regex(cells, f"(?P<sign>{ANY_CURRENCY})"), "sign")
+        for sign in signs.drop_null().unique().to_pylist():
+            if sign.isalpha() and not is_currency(sign):
+                continue
+
+            example = cells[signs.index(sign).as_py()].as_py()
+            problem = f"{self.origin}: column {name}: {example!r:.40}"
+            if self.currency and not _is_sign_of(self.currency, sign):
+                raise TraceError(
+                    f"{problem} is not in {self.currency}: convert the amounts, or set currency in the layout file if"
+                    " the format has one"
+                )
+            if not self.currency and (first := self._signs.setdefault(sign.isalpha(), sign)) != sign:
+                raise TraceError(f"{problem} is not in {first}, unlike other amounts: convert them to one currency")
 
     def _strip(self, column: pa.ChunkedArray, name: str) -> pa.ChunkedArray:
         """Normalise spaces and minus signs, and remove currency signs from amounts."""
@@ -166,6 +192,13 @@ class NumberReader:
             elif digits < 3 and (is_typed or _suggests_grouping(self.currency)):
                 evidence.by_currency.add(separator)
         return evidence
+
+
+def _is_sign_of(currency: str, sign: str) -> bool:
+    """Return whether a code or symbol can mean a currency. A symbol may start with the country, as in US$ or A$."""
+    sign = unicodedata.normalize("NFKC", sign)
+    prefix = f"(?:{currency[:2]}|{currency[0]})?"
+    return bool(re.fullmatch(prefix + build_currency_pattern(currency), sign, re.IGNORECASE))
 
 
 def _suggests_grouping(currency: str) -> bool:

@@ -64,7 +64,9 @@ def test_a_suffix_decides_the_hour_that_occurs_twice(tmp_path: Path, time: str, 
 
 @pytest.mark.parametrize("price", ["1.234,50 €", "1\u202f234,50", "€1,234.50", "CHF 1'234.50", "1234,5"])
 def test_amounts_are_read_in_the_notations_of_spreadsheets(tmp_path: Path, price: str) -> None:
-    assert read_trace(sheet(tmp_path, price=price)).requests["recorded_fare_minor"].to_pylist() == [123_450]
+    layout = LAYOUT.replace("EUR", "CHF") if "CHF" in price else LAYOUT
+    trace = read_trace(sheet(tmp_path, price=price, layout=layout))
+    assert trace.requests["recorded_fare_minor"].to_pylist() == [123_450]
 
 
 @pytest.mark.parametrize(
