@@ -2,8 +2,12 @@
 
 import re
 from collections.abc import Collection, Mapping
+from functools import reduce
+from math import sqrt
+from operator import or_
 from typing import Literal, NamedTuple
 
+import numpy as np
 import polars as pl
 
 from dispatcher.core.money import get_minor_units_per_unit
@@ -25,6 +29,7 @@ from services.runtime.notations import fold_keyword
 
 # Input columns in major units, such as 12.50. Distance and duration are in the units that the user specifies.
 AMOUNTS = ("pay", "fare", "tip", "pay_with_tip", "commission")
+SUMMED_COLUMNS = (*AMOUNTS, "pay_minor_units")
 OFFER_INPUTS = {**OFFERS, **dict.fromkeys((*AMOUNTS, "distance", "duration"), pl.Float64())}
 METRES = {"m": 1, "km": 1000, "mi": 1609.344}
 SECONDS = {"s": 1, "min": 60, "h": 3600}
@@ -36,7 +41,11 @@ TIME_FORMAT = "%Y-%m-%dT%H:%M:%S%.6fZ"
 MIN_ROWS_FOR_SUM = 5
 # A total can be followed by a few rows, such as an average or the date of the export.
 MAX_FOOTER_ROWS = 4
-SUM_LABEL = re.compile(r"(grand )?(totals?|totale|totaal|sum|summe|suma|gesamt) ?:?", re.IGNORECASE)
+SUM_WORDS = "totals?|totale|totaal|sum|summe|suma|gesamt"
+SUM_LABEL = re.compile(rf"(grand )?({SUM_WORDS}) ?:?", re.IGNORECASE)
+SUBTOTAL_LABEL = r"(?i)\b(sub[- ]?tota(l|le|al)|sous-total|zwischensumme|teilergebnis)\b"
+# Spreadsheets label a group's total with its name, as in "Monday Total".
+GROUP_LABEL = rf"(?i)\b({SUM_WORDS}|ergebnis)\b"
 MAX_VALUE = 1e9
 BLANKS = ["", "-", "NaN", "nan", "NA", "N/A", "n/a", "NULL", "null"]
 
@@ -100,7 +109,8 @@ def _parse_offers(parser: _Parser, by: Collection[str]) -> pl.DataFrame:
         if name in parser.table and unit is None:
             raise AuditError(f"{name}: set {name}_unit in a layout file (--layout), to one of {', '.join(choices)}")
 
-    parser.drop_sum_row((*AMOUNTS, "pay_minor_units"))
+    parser.skip_subtotals(SUMMED_COLUMNS)
+    parser.drop_sum_row(SUMMED_COLUMNS)
     parser.parse_columns(OFFER_INPUTS, by)
     minor = {name: (pl.col(name) * get_minor_units_per_unit(units.currency)).round() for name in AMOUNTS}
     outcomes = {text: fold_keyword(text) for text in parser.table["outcome"].drop_nulls().unique()}
@@ -162,6 +172,53 @@ class _Parser:
         self.is_valid = pl.repeat(True, len(table), eager=True)
         self._label = label
 
+    def skip_subtotals(self, amounts: Collection[str]) -> None:
+        """Skip the rows that add up a group of trips, and empty them so that a grand total still matches."""
+        is_subtotal = self._find_label(SUBTOTAL_LABEL)
+        is_subtotal = is_subtotal.scatter(self._find_group_sums(amounts), True)
+        rows = is_subtotal.arg_true()
+        if not len(rows):
+            return
+
+        self.notes.append(
+            f"Skipped {len(rows):,} of {len(self.table):,} rows in the {self._label} table, because they are subtotals"
+            f" (the first is row {rows[0] + 1})."
+        )
+        self.table = self.table.select(pl.when(~is_subtotal).then(pl.all()).name.keep())
+        self.is_valid &= ~is_subtotal
+
+    def _find_label(self, pattern: str) -> pl.Series:
+        matches = (column.str.contains(pattern) for column in self.table.select(pl.col(pl.String)))
+        # A word that most rows contain describes the trips.
+        labels = (match for match in matches if match.sum() <= len(match) / 2)
+        return reduce(or_, labels, pl.repeat(False, len(self.table), eager=True)).fill_null(value=False)
+
+    def _find_group_sums(self, amounts: Collection[str]) -> list[int]:
+        """Return the rows that have a label or a gap, and that add up all rows since the previous such row."""
+        has_label = self._find_label(GROUP_LABEL) | self._find_label(SUBTOTAL_LABEL)
+        gaps = (column.is_null() & column.is_not_null().shift(fill_value=False) for column in self.table)
+        candidates = reduce(or_, gaps, has_label).arg_true()
+        columns = [self._read_text(name).cast(pl.Float64, strict=False) for name in amounts if name in self.table]
+        values = pl.DataFrame(columns).fill_null(0).to_numpy()
+        totals = np.vstack([np.zeros(len(columns)), values.cumsum(axis=0)])
+
+        rows: list[int] = []
+        start = 0
+        for row in candidates:
+            error = np.abs(totals[row] - totals[start] - values[row])[values[row] != 0]
+            if row > start and error.size and error.max() <= self._compute_tolerance(row - start):
+                rows.append(row)
+                start = row + 1
+
+        # A single match is a total or a coincidence, as are rows that merely repeat the one above.
+        if len(rows) < 2 or start == 2 * len(rows):
+            return []
+        return rows if start >= len(self.table) - MAX_FOOTER_ROWS or has_label[rows].all() else []
+
+    def _compute_tolerance(self, rows: int) -> float:
+        """Return the error to allow in a sum of amounts that a spreadsheet displays rounded, but adds up exactly."""
+        return (sqrt(rows) + 1) / 2 / get_minor_units_per_unit(self.units.currency)
+
     def drop_sum_row(self, amounts: Collection[str]) -> None:
         """Drop a row near the end that adds up those above it, as a spreadsheet's total does, and any rows below."""
         columns = [self._read_text(name).cast(pl.Float64, strict=False) for name in amounts if name in self.table]
@@ -186,8 +243,7 @@ class _Parser:
         if any(SUM_LABEL.fullmatch(column[row] or "") for column in self.table.select(pl.col(pl.String))):
             return any((column[:row].abs() < abs(column[row])).all() for column in totals)
 
-        # Allow for amounts that a spreadsheet displays rounded, but adds up exactly.
-        tolerance = (row**0.5 + 1) / 2 / get_minor_units_per_unit(self.units.currency)
+        tolerance = self._compute_tolerance(row)
         is_last = not any(column[row + 1 :].count() for column in amounts)
         if not is_last or any(abs(column[:row].sum() - column[row]) > tolerance for column in totals):
             return False
