@@ -82,7 +82,7 @@ class NumberReader:
 
     def _normalise_column(self, column: pa.ChunkedArray, name: str) -> pa.ChunkedArray:
         if name in self.degrees:
-            return pc.replace_substring(column, ",", ".")
+            return pc.replace_substring(pc.replace_substring(column, ",", "."), "\u2212", "-")
 
         is_plain = _is_plain(column)
         separator = self.stated or self._chosen.get(name)
