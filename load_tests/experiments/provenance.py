@@ -3,17 +3,14 @@
 A checkout and the wheel built from it have the same hash.
 """
 
-import dis
 import hashlib
 import os
 import pickle
 import platform
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Mapping, Sequence
 from functools import cache, lru_cache, partial
 from importlib import import_module
-from importlib.util import find_spec
 from io import BytesIO
 from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
@@ -74,8 +71,7 @@ def pack_plugins(plugins: Plugins) -> bytes:
     """Pickle plugins. The bytes are sent to worker processes, and are also hashed into each run's cache key.
 
     Code and values from the user's script and from modules that are not installed are pickled by value, so Ray nodes do
-    not need those files and every replay starts from the same state. The full source of a plugin's own package, and of
-    any user modules that it imports at run time, is included only as a hash.
+    not need those files and every replay starts from the same state.
 
     Raises:
         PluginError: A plugin cannot be pickled.
@@ -97,27 +93,22 @@ def pack_plugins(plugins: Plugins) -> bytes:
         for module in local_modules:
             cloudpickle.unregister_pickle_by_value(module)
 
-    sources = [_hash_plugin_sources(plugin.function) for plugin in active_plugins]
-    return pickle.dumps((sources, _hash_imported_sources(pickler.imports), content.getvalue()))
+    return pickle.dumps((len(active_plugins), content.getvalue()))
 
 
 def unpack_plugins(content: bytes) -> Plugins:
     """Unpickle fresh copies of plugins serialised by ``pack_plugins``. Raises PluginError if a library is missing."""
-    sources, _, pickled = pickle.loads(content)
+    count, pickled = pickle.loads(content)
     unpickler = pickle.Unpickler(BytesIO(pickled))
     try:
-        plugins = [unpickler.load() for _ in sources]
+        plugins = [unpickler.load() for _ in range(count)]
     except ImportError as error:
         raise PluginError(f"a plugin needs {error.name}: install it on {platform.node()}") from error
     return Plugins(**{plugin.kind: plugin for plugin in plugins})
 
 
 class _Pickler(cloudpickle.Pickler):
-    """Pickles user code by value. ``imports`` collects the packages that the code imports at run time."""
-
-    def __init__(self, content: BytesIO) -> None:
-        super().__init__(content)
-        self.imports: set[str] = set()
+    """Pickles user code by value."""
 
     def add(self, plugin: Plugin) -> None:
         try:
@@ -138,8 +129,6 @@ class _Pickler(cloudpickle.Pickler):
             return _restore_cache, (value.__wrapped__, value.cache_parameters())
 
         reduced = super().reducer_override(value)
-        if isinstance(value, FunctionType) and reduced is not NotImplemented:
-            self.imports.update(_find_imports(value.__code__, value.__module__ or ""))
         if isinstance(value, type) and reduced is not NotImplemented and len(reduced) > 2:
             # Drop the penultimate argument, a random ID. It would make the bytes differ between processes, and make
             # unpickling overwrite the user's own class, leaving its methods with a stale copy of the globals.
@@ -169,76 +158,11 @@ def _is_local(name: str, module: ModuleType) -> bool:
 
 
 @cache
-def _is_user_package(package: str, location: str | Path) -> bool:
+def _is_user_package(package: str, location: str) -> bool:
     """Return whether a package is user code, rather than ours, part of the standard library or installed."""
     path = Path(location)
     is_installed = not {"site-packages", "dist-packages"}.isdisjoint(path.parts) or path.is_relative_to(sys.base_prefix)
     return not (is_installed or package in PACKAGES or package in sys.stdlib_module_names)
-
-
-def _find_imports(code: CodeType, module: str) -> Iterator[str]:
-    """Yield the top-level packages imported by a code object, including by its nested functions."""
-    instructions = [instruction for instruction in dis.get_instructions(code) if instruction.opname != "EXTENDED_ARG"]
-    # The import level is loaded two instructions before IMPORT_NAME, and is non-zero for relative imports.
-    for level, instruction in zip(instructions, instructions[2:], strict=False):
-        if instruction.opname == "IMPORT_NAME":
-            yield (module if level.argval else instruction.argval).partition(".")[0]
-
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from _find_imports(constant, module)
-
-
-def _hash_imported_sources(packages: set[str]) -> list[str]:
-    """Hash each user file in these packages and their transitive imports, without executing any code."""
-    digests = []
-    seen = {"", "__main__"}
-    while unseen := packages - seen:
-        name = min(unseen)
-        seen.add(name)
-        for file in _find_user_files(name):
-            source = file.read_bytes()
-            digests.append(hashlib.sha256(source).hexdigest())
-            with suppress(SyntaxError):  # reported later, when the module is imported
-                packages = packages | set(_find_imports(compile(source, file, "exec"), name))
-
-    return digests
-
-
-def _find_user_files(package: str) -> list[Path]:
-    try:
-        spec = find_spec(package)
-    except ValueError:  # a dynamically created module has no spec
-        return []
-    if spec is None:
-        return []
-
-    files = []
-    for location in spec.submodule_search_locations or [spec.origin or "-"]:
-        path = Path(location)
-        if not _is_user_package(package, path):
-            continue
-        if path.suffix == ".py":
-            files.append(path)
-        else:
-            files.extend(path.rglob("*.py"))
-
-    return sorted(files)
-
-
-def _hash_plugin_sources(function: object) -> str:
-    """Hash the source of the package or module that defines a function. Returns an empty string for a script."""
-    function = getattr(function, "func", function)  # unwrap functools.partial
-    module_name = getattr(function, "__module__", None) or ""
-    name = module_name.partition(".")[0]
-    module = sys.modules.get(name)
-    if hasattr(module, "__path__"):
-        return hash_sources({name: _get_package_folders(name)})
-
-    file = Path(getattr(module, "__file__", None) or "")
-    if name == "__main__" or not file.is_file():
-        return ""
-    return hashlib.sha256(file.read_bytes()).hexdigest()
 
 
 def describe_machine() -> dict[str, str | int]:

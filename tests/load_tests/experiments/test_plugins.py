@@ -16,7 +16,7 @@ from dispatcher.core.plugins import PluginError, Plugins
 from dispatcher.market import Market
 from gig import research
 from load_tests.experiments.design import Experiment, Variant, plan_runs
-from load_tests.experiments.provenance import pack_plugins, unpack_plugins
+from load_tests.experiments.provenance import has_user_code, pack_plugins, unpack_plugins
 from load_tests.simulation.behaviour import settings
 from load_tests.simulation.replay.practices import load_plugins
 from load_tests.simulation.replay.scenario import prepare_scenario
@@ -133,15 +133,14 @@ def test_the_key_of_the_cache_holds_all_code_and_values_that_a_matcher_uses(here
         ),
     ],
 )
-def test_the_key_changes_exactly_when_a_helper_does(here: Path, mine: str, helper: str) -> None:
-    keys = []
-    for weight in (1, 1, 2):
+def test_a_plugin_follows_a_changed_helper_and_is_not_cached(here: Path, mine: str, helper: str) -> None:
+    for weight in (1, 2):
         for name, source in {"mine": mine, "my_weights": helper, "deep": "w = {}"}.items():
             (here / f"{name}.py").write_text(source.format(weight), "utf-8")
         forget()
-        keys.append(pack_plugins(load_plugins(matcher="mine:f")))
-        assert unpack_plugins(keys[-1]).list_active()[0].function(1) == weight
-    assert keys[0] == keys[1] != keys[2]
+        plugins = load_plugins(matcher="mine:f")
+        assert unpack_plugins(pack_plugins(plugins)).list_active()[0].function(1) == weight
+        assert has_user_code(plugins)
 
 
 def test_a_class_of_a_notebook_follows_its_global_variables_and_keeps_no_state_between_replays() -> None:
