@@ -92,6 +92,7 @@ def find_house_number(text: str, terms: Sequence[str], expected: str, area: Coll
 
     A number of four or more digits is a postcode unless it precedes the street name or starts the address. Even then,
     it is a postcode if the area's name follows it, or if it matches the area's postcode and occurs only once.
+    A number that follows the street name is also a house number if it is too short to be one of the area's postcodes.
 
     Args:
         text: An address.
@@ -113,6 +114,8 @@ def find_house_number(text: str, terms: Sequence[str], expected: str, area: Coll
             is_only_postcode = form in area and available[form] < 2
             starts_area = is_only_postcode or any(term in area for term in neighbours if term not in name)
             is_postcode = is_long and (starts_area or (not is_beside and match.start() > 0))
+            if is_postcode and not name.isdisjoint(to_terms(before)[-1:]):
+                is_postcode = not _is_too_short_for_postcode(form, area)
             if Counter(to_terms(form)) <= available and not is_postcode:
                 # The house is 1200 in "1200 Mill Road 4B", and 4 in "Vaduz 9490 Mill Road 4".
                 may_be_postcode = is_long and (not is_beside or bool(before.strip()))
@@ -120,6 +123,13 @@ def find_house_number(text: str, terms: Sequence[str], expected: str, area: Coll
 
     number = min(forms, key=forms.__getitem__, default="")
     return expected if Counter(to_terms(number)) < Counter(to_terms(expected)) <= available else number
+
+
+def _is_too_short_for_postcode(number: str, area: Collection[str]) -> bool:
+    """Return whether an area has longer postcodes, none of which is this number with or without leading zeros."""
+    postcodes = [term for term in area if term.isdigit()]
+    is_shorter = any(len(number) < len(postcode) for postcode in postcodes)
+    return is_shorter and all(postcode.lstrip("0") != number for postcode in postcodes)
 
 
 def split_doors(number: str) -> list[str]:

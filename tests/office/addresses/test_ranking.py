@@ -98,6 +98,22 @@ def test_a_long_number_before_the_street_is_the_house_number(number, form, is_on
 
 
 @given(
+    number=st.integers(1000, 9999).map(str),
+    form=st.sampled_from(["Main Street {}", "Main St {} York", "Main Street {}, 21201 York"]),
+    is_on_map=st.booleans(),
+)
+def test_a_number_after_the_street_that_is_too_short_for_a_postcode_is_the_house(number, form, is_on_map) -> None:
+    found = find_house(form.format(number), "Main Street", [number] if is_on_map else [], "21201 York")
+    assert found == (HOUSE if is_on_map else STREET, number, "")
+
+
+@pytest.mark.parametrize(("written", "area"), [("9490", "9495 Triesen"), ("9490", "Triesen"), ("2134", "02134 Boston")])
+def test_a_number_after_the_street_that_could_be_a_postcode_is_not_the_house(written, area) -> None:
+    street = Candidate(kind=STREET, names=["Mill Road"], house_number="", area=area, context="", point=(0, 0))
+    assert match_candidate(f"Mill Road {written}", street).candidate.house_number == ""
+
+
+@given(
     prefix=st.sampled_from(["FL", "FL ", "FL-", "fl", "fl ", "Fl "]),
     form=st.sampled_from(["{house}, {code} Triesen", "{house} {code} Triesen", "{code} Triesen, {house}"]),
     space=st.sampled_from(["", " "]),
