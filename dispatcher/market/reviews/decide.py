@@ -143,7 +143,8 @@ def _find_refusal(
         text = "you have already given your opinion on this review"
         return WrongState("DECIDED_BEFORE", text, review_id=review.review_id)
     if reviewer_id in review.decided_by_ids:
-        return NotYours("OWN_DECISION", "you cannot review your own decision", review_id=review.review_id)
+        text = "you cannot review your own decision; ask another reviewer, or have an operator invite one"
+        return NotYours("OWN_DECISION", text, review_id=review.review_id)
 
     if (
         review.subject_id in contact_ids

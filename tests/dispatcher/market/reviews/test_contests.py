@@ -62,7 +62,7 @@ def test_another_reviewer_decides_a_contested_restriction() -> None:
     decide(harness, review.review_id, level=RESTRICTED)
     decision_id = queries.account(harness.market, "bo").decision_id
     review_id = contest(harness, decision_of(harness, decision_id), "I was never late")
-    with pytest.raises(NotYours, match="own decision"):
+    with pytest.raises(NotYours, match=r"own decision.*invite"):
         harness.do(Command(pb.ClaimReviewRequest(reviewer_id="ria", review_id=review_id)))
     decide(harness, review_id, "sam", outcome=OVERTURNED)
     assert level(harness) is Level.GOOD
