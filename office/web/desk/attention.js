@@ -34,7 +34,7 @@ const KINDS = {
   goods_kept: [gettext("goods waiting"), "job", "warn"],
   shift_to_check: [gettext("shift to check"), "courier", "warn"],
   router_down: [gettext("router down or slow"), "", "warn"],
-  backup: [gettext("no recent backup"), "", "bad"],
+  backup: [gettext("backup problem"), "", "bad"],
   low_disk: [gettext("low disk space"), "", "bad"],
   clock_skew: [gettext("clock out of sync"), "", "bad"],
   restored: [gettext("restored from a backup"), "", "warn"],
