@@ -54,6 +54,9 @@ async def observe(
 
     Runs until Ctrl-C or SIGTERM. You do not need this for a market created by `gig init`, whose server runs its own
     Prometheus.
+
+    Prometheus requires the user `gig` and the password in prometheus/password under the data directory, because its
+    history can reveal one person's pay. The password stays the same across restarts.
     """
     logs.set_up()
     if install:
@@ -65,15 +68,21 @@ async def observe(
 
     target = prometheus.ScrapeTarget(edge.rstrip("/"), settings.public_url) if edge else _find_server(settings)
     folder = settings.data_dir / prometheus.FOLDER
+    password = prometheus.load_password(folder)
     url = f"http://127.0.0.1:{port}"
+    # Use a placeholder, because the output may end up in a log.
+    desk_url = f"http://{prometheus.USER}:PASSWORD@127.0.0.1:{port}"
 
     async def run() -> None:
         executable = program or await _find_program()
         typer.echo(f"Prometheus: {url}   reads {target.address} every {interval}", err=True)
-        typer.echo(f"For dashboards and alerts at the desk, serve with --prometheus-url {url}", err=True)
+        typer.echo(
+            f"The user is {prometheus.USER}, and the password is in {folder / prometheus.PASSWORD_FILE}", err=True
+        )
+        typer.echo(f'For dashboards and alerts at the desk, set prometheus_url = "{desk_url}" in gig.toml', err=True)
         typer.echo(f"Data and log are in {folder}. Press Ctrl-C to stop.", err=True)
 
-        cause = await prometheus.run(executable, folder, target, port, interval)
+        cause = await prometheus.run(executable, folder, target, port, interval, password)
         if "address already in use" in cause:
             cause = f"cannot listen on 127.0.0.1:{port} for Prometheus: choose another with --port"
         fail(cause, FAILED)

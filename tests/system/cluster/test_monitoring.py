@@ -23,6 +23,7 @@ from tests.system.metrics.client import PrometheusClient
 from tests.system.metrics.stored import MAX_SERIES, PANELS, TITLED, queries
 
 MARKETS = ("lyon", "paris")
+PASSWORD = "from-an-earlier-start"
 PROCESSES = {
     ("edge", "edge-1"),
     ("feed", "feed-1"),
@@ -71,11 +72,13 @@ async def observed() -> AsyncIterator[Observed]:
         database = ("--database-url", cluster.postgres.dsn)
         address = ("--http-address", "127.0.0.1:0", "--process-name")
         settings = ("--data-dir", str(cluster.folder), "--prometheus", program, "--port", str(port), "--interval", "1s")
+        (cluster.folder / "prometheus").mkdir()
+        (cluster.folder / "prometheus" / "password").write_text(PASSWORD, "utf-8")
         with (
             running(cluster.folder, "feed", "run", *nats, *database, *address, "feed-1"),
             running(cluster.folder, "observe", "--edge", url, *settings),
         ):
-            client = PrometheusClient(port)
+            client = PrometheusClient(port, PASSWORD)
             await asyncio.to_thread(client.wait_until, f"count(up == 1) == {len(PROCESSES)}")
             yield Observed(cluster, client, url)
 

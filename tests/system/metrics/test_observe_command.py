@@ -1,9 +1,11 @@
-"""`gig observe` always stops its Prometheus, and reports in one line why it cannot start."""
+"""`gig observe` protects and always stops its Prometheus, and reports in one line why it cannot start."""
 
+import base64
 import signal
 import socket
 import subprocess
 import sys
+import urllib.error
 import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -51,6 +53,13 @@ def child_of(running: subprocess.Popen[str]) -> int:
     return children[0]
 
 
+def wait_for_password(running: subprocess.Popen[str], folder: Path) -> str:
+    """Return the password, which `gig observe` stores before it starts Prometheus."""
+    while not list_process_tree(running.pid)[1:]:
+        assert running.poll() is None
+    return (folder / "prometheus" / "password").read_text("utf-8")
+
+
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGKILL])
 def test_prometheus_ends_with_the_command(number: signal.Signals, tmp_path: Path) -> None:
     with observing(tmp_path, free_port()) as running:
@@ -67,9 +76,32 @@ def test_the_printed_link_opens_a_page(tmp_path: Path) -> None:
     with observing(tmp_path, port) as running:
         assert running.stderr is not None
         link = running.stderr.readline().split()[1]
-        PrometheusClient(port).wait_until("vector(1)")
-        with urllib.request.urlopen(link, timeout=LIMIT_S) as page:
+        password = wait_for_password(running, tmp_path)
+        PrometheusClient(port, password).wait_until("vector(1)")
+
+        credentials = base64.b64encode(f"gig:{password}".encode()).decode()
+        request = urllib.request.Request(link, headers={"Authorization": f"Basic {credentials}"})
+        with urllib.request.urlopen(request, timeout=LIMIT_S) as page:
             assert b"<title>Prometheus" in page.read()
+
+
+def test_queries_need_a_password_that_is_stored_but_not_printed(tmp_path: Path) -> None:
+    port = free_port()
+    password_file = tmp_path / "prometheus" / "password"
+    with observing(tmp_path, port) as running:
+        password = wait_for_password(running, tmp_path)
+        PrometheusClient(port, password).wait_until("vector(1)")
+        with pytest.raises(urllib.error.HTTPError) as rejected:
+            urllib.request.urlopen(f"http://127.0.0.1:{port}/api/v1/query?query=up", timeout=LIMIT_S)
+        rejected.value.close()
+
+        running.terminate()
+        _, errors = running.communicate(timeout=LIMIT_S)
+
+    assert rejected.value.code == 401
+    assert password_file.stat().st_mode & 0o777 == 0o600
+    assert str(password_file) in errors
+    assert password not in errors
 
 
 def test_an_occupied_port_ends_the_command_with_one_line(tmp_path: Path) -> None:
