@@ -144,7 +144,7 @@ class Boards {
     const heading = el("div", { class: "title" }, el("h2", {}, title), more);
     const href = `/?${new URLSearchParams({ tab: "month", ...(marketInAddress() && { [MARKET]: marketInAddress() }) })}`;
     const month = this.seesCurves && el("a", { href }, gettext("View monthly figures"));
-    const why = gettext("Some figures are hidden until there’s data for at least ten couriers.");
+    const why = gettext("Some figures are hidden. They need data for ten couriers, or a feature that isn’t in use.");
     const withheld = el("p", { class: "quiet withheld", hidden: true }, why, " ", month);
     const element = el("section", {}, heading, banner, withheld, line("tiles"), line("plots"));
     return { element, heading, withheld, panels, more, tiles };

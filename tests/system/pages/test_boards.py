@@ -115,6 +115,8 @@ async def test_the_boards_follow_the_operators_own_market_on_its_clock(server: S
             await expect(drawn.locator(".card:visible")).to_have_count(len(shown))
             withheld = sum(any(panel.needs_ten for panel in row.panels) for row in board.rows)
             await expect(drawn.locator(".withheld:visible")).to_have_count(withheld)
+            # A panel is also empty in a large market that has no pay floor, surge or zone classes.
+            await expect(drawn.locator(".withheld:visible", has_text="isn’t in use")).to_have_count(withheld)
             for legend in await drawn.locator(".latest").evaluate_all(READ_COLOURS):
                 assert len(set(legend.values())) == len(legend), "a chart's series have different colours"
                 assert all(colours.setdefault(name, colour) == colour for name, colour in legend.items())
