@@ -24,7 +24,7 @@ const REASONS = {
   stopped: gettext("Prometheus stopped and is being restarted."),
   unreachable: gettext("Prometheus isn’t responding."),
   slow: gettext("Prometheus timed out. Try a shorter period."),
-  invalid: gettext("Prometheus returned an invalid response. Check --prometheus-url."),
+  invalid: gettext("Prometheus returned an invalid response. Check --prometheus-url and its password."),
   no_samples: gettext(
     "Prometheus has no recent data for this market. If this lasts more than a minute, check its scrape targets.",
   ),
