@@ -21,5 +21,3 @@ breaking:
     FIELD_NO_DELETE:
       # Only the server reads these options.
       - gig/v1/options.proto
-      # OwnMeasure.number is reserved. Remove this exception with the next baseline.
-      - gig/v1/transparency_service.proto
