@@ -10,6 +10,7 @@ from dispatcher.core.commands import Command, PositionUpdate
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import Market, queries
+from dispatcher.measures import Measures
 from dispatcher.measures.report import compute_reading
 from gig.v1 import pb
 from tests.support.kit import HERE, MarketHarness, intervention, north, place_at
@@ -82,6 +83,24 @@ def test_a_night_between_two_shifts_changes_neither_fare_nor_pay_nor_hours(end, 
         time = compute_reading(market.log).records.couriers["bo"].time
         results.append((ledger.accounts, time.phases_us, wrong, violations(market.log)))
     assert results[0] == results[1]
+
+
+@pytest.mark.parametrize("end", ENDS)
+@pytest.mark.parametrize("goes_online", [False, True])
+def test_the_measures_count_a_delivery_whose_goods_were_kept_for_months(end, goes_online) -> None:
+    harness = at_the_door()
+    for command in ENDS[end]:
+        harness.do(command)
+    harness.wait(60 * 86_400)
+    if goes_online:
+        harness.online()
+    harness.progress("COMPLETED")
+
+    measures = Measures()
+    for event in harness.log:
+        measures.apply(event)
+    record = measures.records.couriers["bo"]
+    assert (record.jobs_done, record.earned) == (1, harness.job().pay.total.minor_units)
 
 
 def test_the_desk_gives_kept_goods_to_another_courier_at_a_place_that_it_names() -> None:
