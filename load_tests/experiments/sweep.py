@@ -21,7 +21,7 @@ from dispatcher.measures import Window
 from dispatcher.measures.units import Part, Unit, format_value
 from gig.v1 import pb
 from load_tests.experiments.assumptions import build_assumptions_section, format_assumptions, list_assumptions
-from load_tests.experiments.comparison import count_online_hours, mean_of_known
+from load_tests.experiments.comparison import mean_of_known
 from load_tests.experiments.design import Experiment, Run, Variant, plan_runs
 from load_tests.experiments.floor_rates import find_trace_days, use_nearest_rates
 from load_tests.experiments.options import BehaviourName, Out, Processes, Ray, TracePath, WindowText, open_workers
@@ -45,6 +45,7 @@ from load_tests.experiments.runs import read_outcome, read_run_tables, to_parque
 from load_tests.experiments.workers import Workers
 from load_tests.simulation.behaviour.settings import Behaviour, combine, load
 from load_tests.simulation.replay.baseline_prices import get_baseline_currency
+from load_tests.simulation.replay.outcome import count_online_hours
 from load_tests.simulation.replay.window import (
     WindowData,
     find_default_window,
@@ -176,7 +177,7 @@ def _summarise_point(point: dict[str, Any], runs: Sequence[Run]) -> dict[str, An
     service = (WAIT, "wait_p90_s", "completed", "service_rate", "not_ordered_share")
     means = {name: mean_of_known([outcome["service"][name] for outcome in outcomes]) for name in service}
 
-    means["online_hours"] = mean_of_known([count_online_hours(outcome) for outcome in outcomes])
+    means["online_hours"] = mean_of_known([count_online_hours(outcome["measures"]) for outcome in outcomes])
     hourly_minor = mean_of_known([_compute_hourly_minor(run) for run in runs])
 
     unit = get_minor_units_per_unit(outcomes[0]["currency"])

@@ -4,7 +4,7 @@ The agent adjusts costs, and the built-in solver then chooses among the round's 
 valid, and an all-zero action reproduces an ordinary replay.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from difflib import get_close_matches
 from math import isfinite
@@ -18,8 +18,9 @@ import numpy.typing as npt
 from dispatcher.market.rounds.problem import Round
 from dispatcher.measures import CATALOGUE
 from dispatcher.measures.accumulators import MIN_GROUP
+from dispatcher.measures.declaration import Measure
 from geo.units import Floats, Ints
-from load_tests.simulation.replay.outcome import Record, evaluate_measures
+from load_tests.simulation.replay.outcome import COURIER_TIME, Record, count_online_hours, evaluate_measures
 from load_tests.simulation.replay.scenario import Scenario
 from load_tests.simulation.replay.trace_replay import new_replay, replay_day
 from load_tests.traces.errors import ExperimentError
@@ -76,6 +77,7 @@ class Objective:
 
         self._weights = dict(weights)
         names = {name.partition(":")[0] for name in weights}
+        names = {COURIER_TIME if name == "online_hours" else name for name in names}
         self._measures = [measure for measure in CATALOGUE if measure.name in names]
         # Names that are not in the catalogue, such as "service_rate", come from ``Record.service``.
         self._needs_service = len(self._measures) < len(names)
@@ -84,7 +86,7 @@ class Objective:
         """Return the weighted sum as of the record's latest event, computing only the selected measures."""
         values = record.service() if self._needs_service else {}
         if self._measures:
-            values |= {name: value for name, (_, value) in evaluate_measures(record.reading(), self._measures).items()}
+            values |= _evaluate(record, self._measures)
         return float(sum(weight * (values.get(name) or 0.0) for name, weight in self._weights.items()))
 
 
@@ -105,8 +107,14 @@ def _suggest_names(name: str, results: Mapping[str, float]) -> str:
 
 def compute_results(record: Record) -> dict[str, float]:
     """Return every measure that has a value, keyed by its name in the results table."""
-    values = record.service() | {name: value for name, (_, value) in evaluate_measures(record.reading()).items()}
+    values = record.service() | _evaluate(record, CATALOGUE)
     return {name: float(value) for name, value in values.items() if value is not None}
+
+
+def _evaluate(record: Record, measures: Iterable[Measure]) -> dict[str, float | None]:
+    """Return the values of some measures. The hours online are 0 unless the measures include courier time."""
+    evaluated = evaluate_measures(record.reading(), measures)
+    return {name: value for name, (_, value) in evaluated.items()} | {"online_hours": count_online_hours(evaluated)}
 
 
 # --- The agent's observations and actions

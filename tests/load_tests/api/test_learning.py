@@ -1,7 +1,5 @@
 """gig.research offers the environment as Gymnasium expects it, with the inputs and the results of a replay."""
 
-from itertools import count
-
 import gymnasium
 import numpy as np
 import pytest
@@ -24,9 +22,20 @@ def test_the_environment_passes_gymnasiums_checker_without_a_warning() -> None:
     check_env(research.environment(TRACE, reward="service_rate"))
 
 
+def test_the_rewards_for_hours_online_add_up_to_the_result() -> None:
+    env = research.environment(TRACE, reward="online_hours")
+    env.reset(seed=1)
+    total = 0.0
+    info = {}
+    while not info:
+        _, reward, *_, info = env.step(np.zeros(env.action_space.shape, np.float32))
+        total += reward
+    assert 0 < total == pytest.approx(info["results"]["online_hours"])
+
+
 @pytest.mark.full
 def test_each_episode_of_zeros_has_the_results_of_the_replay_with_the_same_inputs() -> None:
-    numbers = count()
+    numbers = iter(range(10**6))
 
     def rising(_trip: object) -> tuple[int, int]:
         return 1000 + next(numbers), 700
