@@ -24,7 +24,12 @@ from tests.support.kit import MarketHarness, north
 
 # These only describe the policy, and no rule reads them.
 LABELS = ("name", "market_name", "office_phone", "description", "sources")
-PATHS = [path for path in paths_of(pb.Policy.DESCRIPTOR) if path.fields[0].name not in LABELS]
+# Deprecated parameters are removed when a policy is read.
+PATHS = [
+    path
+    for path in paths_of(pb.Policy.DESCRIPTOR)
+    if path.fields[0].name not in LABELS and not path.last.GetOptions().deprecated
+]
 # The table of all parameters is not enough for these: they need sentences in the courier's language.
 IN_SENTENCES = ("matching.weights.", "pays.", "expenses.", "employment.hourly_wage", "surge.pass_through", "notice")
 # Days are also valid as names and as other texts.

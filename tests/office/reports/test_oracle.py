@@ -15,7 +15,7 @@ from tests.support.measures.days import SEEDS, find_week_end, generate_day
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("days", ["both", "Sunday", "Monday"])
 def test_documents_have_the_hours_and_the_pay_of_their_local_days(seed: int, days: str) -> None:
-    day = generate_day(seed)
+    day = oracle.as_posted(generate_day(seed))
     midnight_us = find_week_end(seed)
     sunday = datetime.fromtimestamp(day.start_us / SECOND, UTC).date()
     period, part = {

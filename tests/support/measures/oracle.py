@@ -5,6 +5,7 @@ Choose a part of the day with ``select_period`` or ``select_window``. ``MEASURES
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
+from copy import copy
 from dataclasses import dataclass, replace
 from datetime import datetime
 from math import log, log2
@@ -310,6 +311,13 @@ def list_pay(part: Part) -> list[Posting]:
 
 def with_accruals(part: Part) -> Part:
     return replace(part, postings=part.postings + part.accruals, accruals=[])
+
+
+def as_posted(diary: Diary) -> Diary:
+    """Return a diary in which a correction counts when it is posted. A document never revises a closed period."""
+    posted = copy(diary)
+    posted.postings = [replace(posting, work_us=posting.at_us) for posting in diary.postings]
+    return posted
 
 
 def without_accruals(part: Part) -> Part:

@@ -25,7 +25,9 @@ def test_an_idle_period_ends_with_the_next_job_or_the_shift(day: Day, reading: R
                     lengths.append(start - idle_since)
                     idle_since = None
                 last = end
-            if idle_since is not None and last == shift_end and shift_end < day.end_us:
+            # The log's last event can be the acceptance of a job, which has no segment yet.
+            has_ended = shift_end < day.end_us or any(start == shift_end for start, *_ in work.phases)
+            if idle_since is not None and last == shift_end and has_ended:
                 lengths.append(shift_end - idle_since)
     assert idle_periods(reading)["count"] == len(lengths)
     assert idle_periods(reading)["mean"] == pytest.approx(np.mean(lengths) / SECOND)
