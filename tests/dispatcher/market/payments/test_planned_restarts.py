@@ -1,7 +1,7 @@
 """A planned restart discards the GPS fixes, but neither holds an honest courier's pay nor releases anybody else's."""
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -31,6 +31,7 @@ def start_job() -> PhoneBench:
 
 @costly()
 @given(st.sets(st.integers(0, 4), min_size=1), st.booleans())
+@example(restarts={3, 4}, reports_late=True)
 def test_no_pay_is_held_wherever_the_restart_falls(restarts: set[int], reports_late: bool) -> None:
     harness = start_job()
     for leg, place in enumerate([*ROUTE, DOOR, *[HERE] * reports_late]):
