@@ -124,7 +124,8 @@ def _estimate_decoded_bytes(path: Path, file: pq.ParquetFile) -> int:
     # Arrow cannot read every encoding as a dictionary. Other errors are reported when the table itself is read.
     with suppress(*ARROW_ERRORS), pq.ParquetFile(path, read_dictionary=texts) as encoded:
         for batch in encoded.iter_batches(BATCH_ROWS, columns=texts):
-            for column in batch.columns:
+            # In a damaged file, a column can be plain text despite ``read_dictionary``.
+            for column in map(pc.dictionary_encode, batch.columns):
                 size += pc.sum(pc.binary_length(column.dictionary).take(column.indices), min_count=0).as_py()
     return size
 
