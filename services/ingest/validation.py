@@ -174,7 +174,7 @@ _CAUSES = {
     "stale": "they are older than the known position: the device's clock may be behind",
     "inaccurate": f"their accuracy is worse than {MAX_ACCURACY_M} m",
     "invalid": "the device marked them as invalid",
-    "zero": "latitude and longitude are both 0",
+    "zero": "latitude or longitude is exactly 0",
 }
 
 Notify = Callable[[int, pb.Notice], None]

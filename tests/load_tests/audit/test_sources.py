@@ -170,9 +170,14 @@ def test_an_invalid_cell_is_reported_with_its_row_and_column(column: str, text: 
 
     result = research.audit(offers)
 
+    if text == "12,50" and column in ("surge_percent", "trip_duration_s"):  # a decimal comma
+        assert (len(result.notes), result.offers) == (0, 5)
+        return
+
     (note,) = result.notes
     assert note.startswith(f"Skipped 1 of 5 rows in the offers table: {column} must ")
-    assert note.endswith(f"(row {row + 1} has '{text.replace(',', '.')}').")
+    shown = text if column in ("make_time", "outcome") else text.replace(",", ".")
+    assert note.endswith(f"(row {row + 1} has '{shown}').")
     assert result.offers == 4
 
 

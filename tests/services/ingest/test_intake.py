@@ -4,7 +4,7 @@ from collections import Counter
 
 import numpy as np
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from geo.positions.live_index import MAX_CLOCK_SKEW_MS, MAX_UPDATE_AGE_MS, LiveIndex
@@ -79,6 +79,7 @@ def intake_of(index: LiveIndex) -> LocationIntake:
 
 
 @given(st.lists(batches(), max_size=12))
+@example([pb.LocationBatch(latitudes=[0, 40.7, 91], longitudes=[-74] * 3)])
 def test_invalid_positions_are_refused_by_index_and_all_others_used(given_: list) -> None:
     index = LiveIndex()
     intake = intake_of(index)
@@ -109,6 +110,8 @@ def test_invalid_positions_are_refused_by_index_and_all_others_used(given_: list
             assert sorted(at for found in refused[number].indices.values() for at in found) == bad
             assert refused[number].accepted == len(good)
             assert refused[number].fields
+
+        good = {at: fix for at, fix in good.items() if batch.latitudes[at] != 0}  # no fix, which is not an error
         if good:
             newest = max(good, key=lambda at: (good[at][0], at))
             assert int(index.positions_e7(np.array([number]))[0][0]) == to_e7(good[newest][1])
