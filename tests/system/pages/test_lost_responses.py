@@ -203,7 +203,7 @@ FORMS = [
 async def send_twice(scene: Scene, method: str, button: str, label: str, first: str, second: str) -> None:
     """Lose the response, edit the form, and send it again. The page must show the first value as the saved one."""
     page = scene.page
-    field = page.get_by_label(label).last
+    field = page.get_by_label(label).filter(visible=True).last
     await lose_next_response(page, method)
     await field.fill(first)
     await scene.press(button)
