@@ -89,3 +89,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 @pytest.fixture(scope="session")
 def size(pytestconfig: pytest.Config) -> Size:
     return Size(pytestconfig.option.full, pytestconfig.option.slow)
+
+
+@pytest.fixture(autouse=True)
+def whole_ticks(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let a tick finish its work, so that tests that run single ticks do not depend on the machine's speed."""
+    monkeypatch.setattr("services.worker.dispatch.ticks.TICK_LIMIT_S", float("inf"))

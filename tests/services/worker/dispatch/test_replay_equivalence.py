@@ -3,7 +3,6 @@
 import asyncio
 from collections import Counter
 from dataclasses import replace
-from math import inf
 
 import grpc
 import numpy as np
@@ -11,7 +10,6 @@ import numpy as np
 from dispatcher import policy
 from dispatcher.market import queries
 from gig.v1 import pb
-from services.worker.dispatch import ticks
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import spec
 from tests.support.recorder import events_offline, record
@@ -132,10 +130,8 @@ class Day:
 
 
 async def test_a_live_run_and_its_replay_make_the_same_events_byte_for_byte(
-    pool, postgres, tmp_path_factory, size, monkeypatch
+    pool, postgres, tmp_path_factory, size
 ) -> None:
-    # On a slow machine, a tick that runs out of CPU time would leave a partial step, which is not recorded.
-    monkeypatch.setattr(ticks, "TICK_LIMIT_S", inf)
     folder = tmp_path_factory.mktemp("keys")
     async with hand_market(pool, postgres, folder, eventful_policy()) as market:
         opening = await market.log()
