@@ -2,6 +2,7 @@
 
 import gc
 import os
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -91,7 +92,9 @@ def size(pytestconfig: pytest.Config) -> Size:
     return Size(pytestconfig.option.full, pytestconfig.option.slow)
 
 
-@pytest.fixture(autouse=True)
-def whole_ticks(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.fixture(scope="session", autouse=True)
+def whole_ticks() -> Iterator[None]:
     """Let a tick finish its work, so that tests that run single ticks do not depend on the machine's speed."""
-    monkeypatch.setattr("services.worker.dispatch.ticks.TICK_LIMIT_S", float("inf"))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("services.worker.dispatch.ticks.TICK_LIMIT_S", float("inf"))
+        yield
