@@ -319,3 +319,17 @@ async def test_an_event_that_the_log_refuses_stops_neither_the_market_nor_its_lo
             assert market.jobs(QUEUED) == {"j1"}
         assert not market.host.supervision.lost.done()
         assert market.host.failures.counts[Loop.LOG] == 1
+
+
+async def test_ticks_that_run_out_of_time_leave_the_other_silent_couriers_to_the_next(pool, monkeypatch) -> None:
+    monkeypatch.setattr("services.worker.dispatch.ticks.TICK_LIMIT_S", -1)
+    async with broken_market(pool) as market:
+        await market.online()
+        market.clock.wait(10_000)
+
+        online_counts = []
+        for _ in range(2 * COURIERS):
+            await market.tick()
+            await market.is_back()
+            online_counts.append(len(market.host.measures.records.online))
+        assert online_counts[0] > online_counts[-1] == 0
