@@ -41,6 +41,18 @@ market) and trace.zip (`gig trace convert`). The trace comes from five synthetic
 companies, in which the third and fourth are a shared ride. 0.8.0 stored neither the company nor the sharing flags. Its
 prepared maps have the same format as those of 0.7.0.
 
+0.9.0 has the same pay and floor. Times are minutes after Bo accepted a ride, which was topped up. Cy accepted a 2 km
+ride from 1 km away at 12, picked up at 16, and was on the way during an outage from 18 to 48. Di and Flo each accepted
+deliveries at 48 and 50, and collected both at 52. Di's are open (2 and 3 km). Flo completed the younger one (1 km) at
+58, which deferred its time to the open one (3 km). Ed accepted and picked up a 2 km ride at 48, and contact was lost
+from 50. Gus has been idle and silent since 48, under a silence limit of 2 h. The webhook "books" was paused by an HTTP
+410 for Cy's ride. The snapshot contains the state at 61. A restart and a tip for Bo follow it, and the log ends at 62.
+
+0.9.0 also wrote events.log.gz (`gig log export` for that market) and trace.zip (`gig trace convert`, from four
+synthetic TLC high-volume records with companies and flags). policy.toml, gig.toml and map.zip are from `gig init` for
+another market, on ``StreetMap().grid(3)``. In that market's log, map.log.gz, a `no_entry` zone for cars covers the
+central junction. Cy has picked up a ride from (1, 0) to (1, 2), which was priced straight through the zone.
+
 From 0.5.0 on, backup-folders.txt contained an absolute path, so it was removed from the archives and the manifests.
 """
 
@@ -55,6 +67,7 @@ V0_5_0 = Path(__file__).with_name("0.5.0")
 V0_6_0 = Path(__file__).with_name("0.6.0")
 V0_7_0 = Path(__file__).with_name("0.7.0")
 V0_8_0 = Path(__file__).with_name("0.8.0")
+V0_9_0 = Path(__file__).with_name("0.9.0")
 
 
 async def load_dump(connection: asyncpg.Connection, path: Path) -> None:

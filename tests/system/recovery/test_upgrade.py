@@ -44,10 +44,19 @@ from tests.support.logs import violations
 from tests.support.market.offers import rerun_rounds, why
 from tests.support.market.scheduling import confirm, until_pickup
 from tests.support.market_folder import MarketFolder
-from tests.support.versions import V0_3_0, V0_4_0, V0_5_0, V0_6_0, V0_7_0, V0_8_0, load_dump
+from tests.support.receiving import receiving
+from tests.support.versions import V0_3_0, V0_4_0, V0_5_0, V0_6_0, V0_7_0, V0_8_0, V0_9_0, load_dump
 from tests.system.in_process import NO_LIMITS, ServerTask, new_database
 
-VERSIONS = {"0.3.0": V0_3_0, "0.4.0": V0_4_0, "0.5.0": V0_5_0, "0.6.0": V0_6_0, "0.7.0": V0_7_0, "0.8.0": V0_8_0}
+VERSIONS = {
+    "0.3.0": V0_3_0,
+    "0.4.0": V0_4_0,
+    "0.5.0": V0_5_0,
+    "0.6.0": V0_6_0,
+    "0.7.0": V0_7_0,
+    "0.8.0": V0_8_0,
+    "0.9.0": V0_9_0,
+}
 every_version = pytest.mark.parametrize("version", VERSIONS)
 every_source = pytest.mark.parametrize("source", ["snapshot", "events alone"])
 
@@ -67,8 +76,8 @@ class Directory:
     connection: asyncpg.Connection
     expected: dict[str, Any]
 
-    def server(self) -> ServerTask:
-        return ServerTask(self.path, database_url=self.dsn, **NO_LIMITS)
+    def server(self, **settings: Any) -> ServerTask:
+        return ServerTask(self.path, database_url=self.dsn, **NO_LIMITS, **settings)
 
     def token(self, role: str, person_id: str) -> str:
         return Wallet(load_development_issuer(self.path)).token(role, person_id)
@@ -502,6 +511,88 @@ async def test_the_stored_audit_is_served_unchanged_unless_a_migration_drops_it(
 
     is_kept = bool(await directory.connection.fetch("TABLE audit_summary"))
     assert measures.audit == (pb.AuditSummary.FromString(stored) if is_kept else pb.AuditSummary())
+
+
+@pytest.mark.parametrize("version", ["0.9.0"])
+@every_source
+async def test_open_jobs_are_paid_once_for_each_minute_and_not_for_the_outage(
+    directory: Directory, recovered: MarketHarness
+) -> None:
+    job_ids = directory.expected["job_ids"]
+    recovered.wait(4 * 60)
+    for name, courier_id in [("in progress", "cy"), ("first of two", "di"), ("around another", "flo")]:
+        recovered.progress("COMPLETED", job_ids[name], courier_id)
+    recovered.progress("COMPLETED", job_ids["lost contact"], "ed")
+    recovered.wait(12 * 60)
+    recovered.progress("COMPLETED", job_ids["second of two"], "di")
+
+    # The floor is 60 cents a minute and 50 cents a km. Four jobs ended at minute 66, and the last one at 78.
+    assert {name: recovered.job(job_id).money.pay_minor_units for name, job_id in job_ids.items()} == {
+        "topped up": 12 * 60 + 3 * 50,
+        "in progress": (66 - 12 - 30) * 60 + 3 * 50,
+        "first of two": (66 - 48) * 60 + 2 * 50,
+        "second of two": (78 - 66) * 60 + 1 * 50,
+        "around another": (66 - 48) * 60 + 3 * 50,
+        # This one keeps its tariff, because the older job counts its time.
+        "inside another": 300 + 1 * 100,
+        "lost contact": (66 - 48) * 60 + 2 * 50,
+    }
+
+    ledger, wrong_amounts = check_ledger(recovered.log)
+    assert ledger.workers == {"bo": 870 + 200, "cy": 1590, "di": 1180 + 770, "flo": 1230 + 400, "ed": 1180}
+    assert wrong_amounts == violations(recovered.log) == []
+
+
+@pytest.mark.parametrize("version", ["0.9.0"])
+@every_source
+async def test_the_deferred_time_carries_over(directory: Directory, recovered: MarketHarness) -> None:
+    [span] = recovered.market.state.clocks["flo"].floor_tally.spans
+
+    assert span.job_id == directory.expected["job_ids"]["inside another"]
+    assert (span.end_us - span.start_us, span.deferred_pay) == ((58 - 50) * 60 * SECOND, 400)
+
+
+@pytest.mark.parametrize("version", ["0.9.0"])
+@every_source
+async def test_the_silent_couriers_carry_over_and_the_desk_can_complete_the_lost_ride(directory: Directory) -> None:
+    job_id = directory.expected["job_ids"]["lost contact"]
+    async with directory.server() as server, directory.operator(server) as operator:
+        ed = (await operator.courier("ed")).courier
+        gus = (await operator.courier("gus")).courier
+        tasks = [item.subject async for item in operator.attention(pb.ATTENTION_KIND_LOST_CONTACT)]
+        await operator.intervene(pb.INTERVENTION_KIND_COMPLETE_JOB, "The rider has arrived.", job_ids=[job_id])
+        job = await operator.job(job_id)
+
+    assert ed.silent_since.ToJsonString() == "2100-01-04T09:51:00Z"
+    assert (gus.state, tasks) == (pb.COURIER_STATE_FREE, [job_id])
+    assert job.state == pb.JOB_STATE_COMPLETED
+
+    events = await directory.events()
+    assert check_ledger(events)[1] == violations(events) == []
+
+
+@pytest.mark.parametrize("version", ["0.9.0"])
+@every_source
+async def test_the_paused_webhook_keeps_its_secret_and_messages_until_it_is_resumed(directory: Directory) -> None:
+    async with receiving() as receiver:
+        # The recorded port may belong to another process now.
+        receiver.secret = await directory.connection.fetchval(
+            "UPDATE webhook SET url = $1 RETURNING secret", receiver.url
+        )
+        async with directory.server(allow_private_endpoints=True) as server, directory.operator(server) as operator:
+            [webhook] = (await operator.call(pb.ListWebhooksRequest())).webhooks
+            assert webhook == ParseDict(directory.expected["webhook"] | {"url": receiver.url}, pb.Webhook())
+            assert webhook.paused
+            assert receiver.attempts == []
+
+            await operator.call(pb.SetWebhookRequest(name="books", url=receiver.url))
+            await receiver.until(6)
+
+    # Only Bo's ride was placed before the webhook was set.
+    assert receiver.attempts[0] == webhook.failed_message_id
+    assert [event["data"]["job"]["job_id"] for event in receiver.accepted] == [*directory.expected["job_ids"].values()][
+        1:
+    ]
 
 
 @every_version
