@@ -179,6 +179,8 @@ EVENT_KINDS: dict[str, EventKind] = require_exhaustive(
         "expense_added": EventKind(_JOB, "job_id", "courier_id", Use.DECISIONS, jobs="job_id"),
         "contact_lost": EventKind(_PERSON, "courier_id", UNNAMED, Use.NONE),
         "contact_regained": EventKind(_PERSON, "courier_id", UNNAMED, Use.NONE),
+        "idle_time_stopped": EventKind(_PERSON, "courier_id", UNNAMED, Use.MEASURES),
+        "idle_time_resumed": EventKind(_PERSON, "courier_id", UNNAMED, Use.MEASURES | Use.DECISIONS),
         "progress_flagged": EventKind(_JOB, "flag.job_id", UNNAMED, Use.MEASURES | Use.DECISIONS | Use.STREAM),
         "courier_online": EventKind(
             _PERSON, "courier_id", "courier_id", Use.MEASURES | Use.ACTIVITY | Use.POSITIONS, about_person=True

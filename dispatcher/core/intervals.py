@@ -26,6 +26,14 @@ def measure_within(intervals: Iterable[Interval], from_us: int, until_us: int) -
     return measure_union([(max(start_us, from_us), min(end_us, until_us)) for start_us, end_us in intervals])
 
 
+def list_outside(from_us: int, until_us: int, taken: Iterable[Interval]) -> list[Interval]:
+    """Return the parts of the time between two moments that are outside the ``taken`` intervals, in order."""
+    parts = [(from_us, until_us)] if from_us < until_us else []
+    for start_us, end_us in taken:
+        parts = cut_out(parts, start_us, end_us)
+    return parts
+
+
 def cut_out(intervals: Iterable[Interval], from_us: int, until_us: int) -> list[Interval]:
     """Return the parts of the intervals that are not between two times."""
     if until_us <= from_us:

@@ -390,6 +390,15 @@ def _explain_shift(
     decision.sentence = sentences.explain_shift(body.shift, body.postings.currency_code, language)
 
 
+def _explain_contact_gap(
+    decision: pb.Decision, _key: DecisionKey, body: pb.IdleTimeResumed, language: Language
+) -> None:
+    decision.rule = "couriers.position_limit"
+    gap_us = timestamp_us(body.gap.end_time) - timestamp_us(body.gap.start_time)
+    _add_input(decision, "time_spent", gap_us // SECOND, "s")
+    _set_sentence_in_parts(decision, sentences.explain_contact_gap(body.gap, language))
+
+
 def _explain_intervention(decision: pb.Decision, key: DecisionKey, body: pb.OperatorActed, language: Language) -> None:
     decision.decider = pb.DECIDER_HUMAN
     set_deciders(decision, [body.operator_id])
@@ -485,6 +494,7 @@ _EXPLAINERS: dict[str, Callable[[pb.Decision, DecisionKey, Any, Language], None]
         "expense_added": _explain_expense,
         "courier_offline": _explain_shift,
         "shift_revised": _explain_shift,
+        "idle_time_resumed": _explain_contact_gap,
         "job_rated": _explain_rating,
         "rating_revised": _explain_revised_rating,
         "standing_changed": _explain_standing,

@@ -153,6 +153,11 @@ def _find_in_shift(body: pb.CourierOffline | pb.ShiftRevised) -> Iterator[Decisi
         yield DecisionKey(body.courier_id, body.decision_id, SHIFT)
 
 
+def _find_in_contact_gap(body: pb.IdleTimeResumed) -> Iterator[DecisionKey]:
+    if body.gap.decision_id:
+        yield DecisionKey(body.courier_id, body.gap.decision_id, SHIFT)
+
+
 def _find_in_rating(body: pb.JobRated | pb.RatingRevised) -> Iterator[DecisionKey]:
     rating: pb.Rating = body.rating
     kind = SCORE if rating.cause == pb.EXCLUSION_CAUSE_UNSPECIFIED else EXCLUSION
@@ -209,6 +214,7 @@ _FINDERS: dict[str, Callable[..., Iterator[DecisionKey]]] = require_exhaustive(
         "expense_added": _find_in_expense,
         "courier_offline": _find_in_shift,
         "shift_revised": _find_in_shift,
+        "idle_time_resumed": _find_in_contact_gap,
         "job_rated": _find_in_rating,
         "rating_revised": _find_in_rating,
         "standing_changed": _find_in_standing_change,

@@ -16,6 +16,7 @@ from dispatcher.core.times import SECOND, duration_us
 from dispatcher.explain.guarantees import (
     describe_guarantees,
     describe_job_floor_rules,
+    describe_time_online,
     describe_wage,
     describe_wage_rules,
 )
@@ -156,6 +157,7 @@ def _build_pay_topics(
     guarantee_topic = [*describe_guarantees(policy, language, today), *describe_job_floor_rules(policy, language)]
     if not guarantee_topic:
         guarantee_topic = [language.gettext("You're paid per job, with no guaranteed minimum earnings.")]
+    guarantee_topic += describe_time_online(policy, language)
 
     if not is_mixed:
         return [wage_topic] if wage_topic else [tariff_topic, guarantee_topic]

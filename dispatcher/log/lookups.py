@@ -6,6 +6,8 @@ from datetime import datetime, timedelta
 
 import asyncpg
 
+from dispatcher.core.intervals import Interval
+from dispatcher.core.times import timestamp
 from dispatcher.explain.index import CONFIRMING_EVENTS, find_confirmed_ids, is_listed
 from dispatcher.explain.timeline.subjects import POLICY_HISTORY_ID
 from dispatcher.ledger.accounts import TRANSFERS
@@ -145,13 +147,28 @@ async def list_handovers(pool: asyncpg.Pool, market_id: str, courier_id: str, jo
     return [pb.Event.FromString(row["body"]) for row in rows]
 
 
-async def fetch_time_by_phase(
+async def fetch_phase_periods(
     pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int
-) -> dict[int, timedelta]:
-    """Return the time that a courier spent in each phase during a period (see dispatcher.market.state.couriers)."""
+) -> dict[int, list[Interval]]:
+    """Return when a courier was in each phase during a period (see dispatcher.market.state.couriers)."""
     bounds = await _fetch_period_bounds(pool, market_id, courier_id, start_us, end_us)
-    rows = await pool.fetch(query("phases"), market_id, courier_id, *bounds)
-    return {row["phase"] - 1: row["spent"] for row in rows}  # the table reserves phase 0 for offline
+    periods: dict[int, list[Interval]] = {}
+    for phase, from_us, until_us in await pool.fetch(query("phases"), market_id, courier_id, *bounds):
+        periods.setdefault(phase - 1, []).append((from_us, until_us))  # the table reserves phase 0 for offline
+    return periods
+
+
+async def fetch_uncounted_time(
+    pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int
+) -> tuple[list[pb.ContactGap], list[Interval]]:
+    """Return a courier's finished contact gaps that overlap a period, and the outages during their per-job shifts."""
+    rows = await pool.fetch(query("uncounted_time"), market_id, courier_id, to_sql_time(start_us), to_sql_time(end_us))
+    gaps = [
+        pb.ContactGap(start_time=timestamp(from_us), end_time=timestamp(until_us), decision_id=decision_id)
+        for from_us, until_us, decision_id in rows
+        if decision_id
+    ]
+    return gaps, [(from_us, until_us) for from_us, until_us, decision_id in rows if not decision_id]
 
 
 async def fetch_engaged_metres(

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from dispatcher.core.errors import LogRewound, TablesBehind
 from dispatcher.core.events import (
@@ -29,6 +29,15 @@ from dispatcher.log.account_entries import Entries
 from dispatcher.log.sql import Connection, query, short_transaction
 from dispatcher.log.store import LogStore
 from gig.v1 import pb
+
+
+class UncountedTime(NamedTuple):
+    """A contact gap or, without a ``decision_id``, an outage. A courier's waiting does not count during either."""
+
+    courier_id: str
+    start_us: int
+    end_us: int
+    decision_id: str = ""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -56,6 +65,8 @@ class Rows:
     shifts: dict[int, tuple[int, str, int, int]] = field(default_factory=dict)
     # courier_id, sequence, time, length of the finished leg in metres, phase
     phases: list[tuple[str, int, int, int | None, int]] = field(default_factory=list)
+    # sequence, followed by the fields of UncountedTime
+    uncounted: list[tuple[int, str, int, int, str]] = field(default_factory=list)
     # (job_id, rater) -> rater_id, rated_id, sequence, body
     ratings: dict[tuple[str, int], tuple[str, str, int, bytes]] = field(default_factory=dict)
     # sequence, person_id, decision_id, kind, job_id
@@ -67,7 +78,14 @@ class Rows:
     # sequence, reviewer_id, review_id, time, microseconds spent, outcome
     opinions: list[tuple[int, str, str, int, int, int]] = field(default_factory=list)
 
-    def add(self, event: pb.Event, kind: str, jobs: Sequence[pb.Job], phases: Sequence[tuple[str, int]] = ()) -> None:
+    def add(
+        self,
+        event: pb.Event,
+        kind: str,
+        jobs: Sequence[pb.Job],
+        phases: Sequence[tuple[str, int]] = (),
+        uncounted: Sequence[UncountedTime] = (),
+    ) -> None:
         """Add the rows for an event.
 
         Args:
@@ -75,6 +93,7 @@ class Rows:
             kind: The name of the event's body field.
             jobs: The affected jobs, in their state after the event.
             phases: A (courier ID, phase) pair for each courier who enters a new phase.
+            uncounted: The contact gap or the outages that the event ends.
         """
         self.sequence = event.sequence
         at_us = event_occurred_us(event, kind)
@@ -96,6 +115,9 @@ class Rows:
         for courier_id, phase in phases:
             metres = event.driven.metres if event.driven.HasField("metres") else None
             self.phases.append((courier_id, event.sequence, at_us, metres, phase))
+
+        for period in uncounted:
+            self.uncounted.append((event.sequence, *period))
 
         if kind in WITH_POSTINGS:
             self._add_pay(event, getattr(event, kind), at_us)
@@ -219,6 +241,7 @@ class Projections:
             await insert("project_texts", rows.texts)
             await write_pay(connection, self._market_id, rows)
             await insert("project_phases", rows.phases)
+            await insert("project_uncounted_time", rows.uncounted)
             await insert("project_ratings", [(*key, *row) for key, row in rows.ratings.items()])
             await insert("project_decisions", rows.decisions)
             await insert("project_reviews", _build_review_rows(rows))

@@ -64,6 +64,7 @@ ORDER = (
     "surge_recipients",
     "scores",
     "price_change",
+    "out_of_contact",
 )
 require_exhaustive(ORDER, MEASURES, "measures in order (dispatcher/measures/registry.py)")
 

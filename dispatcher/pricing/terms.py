@@ -45,6 +45,8 @@ def pays_driving(policy: pb.Policy, day: str) -> bool:
 LONG_SHIFT_US = 12 * HOUR_US
 # A shift or break is flagged if it continues for this many seconds after the last sign of work.
 QUIET_S = 2 * 3600
+# A forgotten shift is paid for this many seconds after the last sign of work. The rest needs an operator's consent.
+PAID_AFTER_WORK_S = 30 * 60
 
 # --- Waiting for goods
 

@@ -10,7 +10,7 @@ spec:
   - name: gig_totals
     rules:
     - record: gig:totals
-      expr: max without (instance, job, process, role) (label_replace({__name__=~'gig_((band_time|courier_time|log_age|on_duty|unpaid_time)_seconds|(band_pay|earlier_work|net_fares|pay|price_change|surge)_minor|(expected_time_error|wait_for_accept|wait_for_pickup)_seconds_(count|sum)|wait_for_pickup_seconds_bucket|(courier_distance_metres|job_multipliers|jobs_(abandoned|ended|placed|surged)|promises|rounds)_total|(contests|decisions|nudges_sent|offers|offers_made|reviews|reviews_meaningful)_total|(progress_flags|ratings|ratings_excluded|ratings_with_consequence)_total)'},
+      expr: max without (instance, job, process, role) (label_replace({__name__=~'gig_((band_time|courier_time|log_age|on_duty|out_of_contact|unpaid_time)_seconds|(band_pay|earlier_work|net_fares|pay|price_change|surge)_minor|(expected_time_error|wait_for_accept|wait_for_pickup)_seconds_(count|sum)|wait_for_pickup_seconds_bucket|(courier_distance_metres|job_multipliers|jobs_(abandoned|ended|placed|surged)|promises|rounds)_total|(contests|decisions|nudges_sent|offers|offers_made|reviews|reviews_meaningful)_total|(progress_flags|ratings|ratings_excluded|ratings_with_consequence)_total)'},
         'metric', '$1', '__name__', '(.+)'))
     - record: gig:unpaid_time:ratio1h
       expr: sum by (installation, market) (delta(gig:totals{metric="gig_unpaid_time_seconds"}[1h])) / sum by (installation,

@@ -153,6 +153,8 @@ SENTENCES: dict[str, Describe] = require_known_keys(
         "documents_expiring": people.describe_expiring_documents,
         "contact_lost": people.describe_lost_contact,
         "contact_regained": describe_as(N_("{courier}'s phone reconnected.")),
+        "idle_time_stopped": describe_as(N_("{courier} is out of contact, so their time online stopped counting.")),
+        "idle_time_resumed": people.describe_contact_gap,
         "courier_online": people.describe_shift_start,
         "shift_revised": describe_as(N_("A report that arrived late changed the end time of {courier}'s last shift.")),
         "courier_break_set": people.describe_break,

@@ -147,6 +147,11 @@ def describe_expiring_documents(body: pb.DocumentsExpiring, narrator: Narrator) 
     return narrator.gettext(message, courier=body.courier_id, documents=documents)
 
 
+def describe_contact_gap(body: pb.IdleTimeResumed, narrator: Narrator) -> str:
+    time = narrator.language.duration(body.gap.end_time.seconds - body.gap.start_time.seconds)
+    return narrator.gettext("{courier} was out of contact for {time}, not counted.", courier=body.courier_id, time=time)
+
+
 def describe_shift_start(body: pb.CourierOnline, narrator: Narrator) -> str:
     message = N_("{courier} went online ({vehicle}).")
     if body.profile.speed_mps:

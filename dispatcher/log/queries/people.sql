@@ -48,7 +48,7 @@ WHERE market_id = $1 AND courier_id = $2 AND time < $3
 ORDER BY sequence DESC LIMIT 1
 
 -- name: phases
--- Time that a courier spent in each phase between $3 and $4. A phase lasts until the next one starts. If a step was
+-- The periods that a courier spent in each phase between $3 and $4. A phase lasts until the next one. If a step was
 -- reported late, its phase starts when the step happened, but not before the phase of the previous report.
 -- Event $5 is before $3.
 WITH begun AS (
@@ -59,6 +59,13 @@ WITH begun AS (
 period AS (
     SELECT phase, start, lead(start, 1, $4) OVER (ORDER BY sequence) AS finish FROM begun
 )
-SELECT phase, sum(least(finish, $4) - greatest(start, $3)) AS spent
+SELECT phase, (extract(epoch FROM greatest(start, $3)) * 1000000)::bigint AS start_us,
+    (extract(epoch FROM least(finish, $4)) * 1000000)::bigint AS end_us
 FROM period WHERE phase > 0 AND finish > $3 AND start < $4
-GROUP BY phase
+
+-- name: uncounted_time
+-- A courier's contact gaps and outages that overlap the time between $3 and $4.
+SELECT (extract(epoch FROM start_time) * 1000000)::bigint, (extract(epoch FROM end_time) * 1000000)::bigint, decision_id
+FROM uncounted_time
+WHERE market_id = $1 AND courier_id = $2 AND end_time > $3 AND start_time < $4
+ORDER BY sequence

@@ -92,6 +92,14 @@ INSERT INTO person_history (market_id, person_id, sequence)
 SELECT $1, * FROM unnest($2::text[], $3::bigint[])
 ON CONFLICT DO NOTHING
 
+-- name: project_uncounted_time
+INSERT INTO uncounted_time (market_id, courier_id, sequence, start_time, end_time, decision_id)
+SELECT $1, courier_id, sequence, 'epoch'::timestamptz + start_us * interval '1 microsecond',
+    'epoch'::timestamptz + end_us * interval '1 microsecond', decision_id
+FROM unnest($2::bigint[], $3::text[], $4::bigint[], $5::bigint[], $6::text[])
+    AS added (sequence, courier_id, start_us, end_us, decision_id)
+ON CONFLICT DO NOTHING
+
 -- name: project_phases
 INSERT INTO courier_phase (market_id, courier_id, sequence, time, metres, phase)
 SELECT $1, courier_id, sequence, 'epoch'::timestamptz + micros * interval '1 microsecond', metres, phase
@@ -148,6 +156,7 @@ WITH
     accounts AS (DELETE FROM account_entry WHERE market_id = $1),
     shifts AS (DELETE FROM shift WHERE market_id = $1),
     phases AS (DELETE FROM courier_phase WHERE market_id = $1),
+    uncounted AS (DELETE FROM uncounted_time WHERE market_id = $1),
     ratings AS (DELETE FROM rating WHERE market_id = $1),
     decisions AS (DELETE FROM decision WHERE market_id = $1),
     reviews AS (DELETE FROM review WHERE market_id = $1),

@@ -1,7 +1,7 @@
 """Apply courier events to the market state: shifts, pay periods, destinations, lost contact and zone queues."""
 
 from dispatcher.core.messages import copy_message
-from dispatcher.core.times import SECOND, duration_us, occurred_time, occurred_us, tap_us, timestamp_us
+from dispatcher.core.times import LATEST_US, SECOND, duration_us, occurred_time, occurred_us, tap_us, timestamp_us
 from dispatcher.market.job_model.stops import open_stops
 from dispatcher.market.shared.reservations import update_reserved_columns
 from dispatcher.market.shared.updates import (
@@ -162,6 +162,20 @@ def contact_lost(state: MarketState, event: Event) -> None:
 
 def contact_regained(state: MarketState, event: Event) -> None:
     end_silence(state, state.couriers[event.contact_regained.courier_id])
+
+
+def idle_time_stopped(state: MarketState, event: Event) -> None:
+    body = event.idle_time_stopped
+    state.couriers[body.courier_id].uncounted_since.CopyFrom(body.stop_time)
+    state.columns.out_of_contact.add(state.courier_index[body.courier_id])
+    state.clocks[body.courier_id].gaps.append((timestamp_us(body.stop_time), LATEST_US))
+
+
+def idle_time_resumed(state: MarketState, event: Event) -> None:
+    body = event.idle_time_resumed
+    state.couriers[body.courier_id].ClearField("uncounted_since")
+    state.columns.out_of_contact.discard(state.courier_index[body.courier_id])
+    state.clocks[body.courier_id].gaps[-1:] = [(timestamp_us(body.gap.start_time), timestamp_us(body.gap.end_time))]
 
 
 def period_settled(state: MarketState, event: Event) -> None:

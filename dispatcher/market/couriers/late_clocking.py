@@ -70,17 +70,22 @@ def draft_break(courier: pb.Courier, tap: pb.Occurred | None, drafts: Drafts, *,
 def build_ended_shift(state: MarketState, courier: pb.Courier, at_us: int, end_tap_us: int) -> pb.Shift:
     """Build the timesheet row for a shift that ends at ``at_us``, leaving its ID unset.
 
-    If the courier is on a break, paid time ends at the start of the break.
+    If the courier is on a break, paid time ends at the start of the break. ``end_tap_us`` is after ``at_us`` only if
+    the courier forgot to end the shift, and is then when the market ends it.
     """
     timekeeping = courier.timekeeping
     start_s = courier.online_time.seconds
     end_s = max(courier.break_start_time.seconds or at_us // SECOND, start_s)
     shift = price_shift(state, courier.courier_id, start_s, end_s, courier.breaks.seconds, courier.hourly_wage)
 
-    _add_claim(shift, courier, min(end_tap_us // SECOND, end_s))
-    if quiet_s := find_quiet_start_s(courier, at_us // SECOND) or timekeeping.quiet_since.seconds:
+    _add_claim(shift, courier, end_tap_us // SECOND)
+    if shift.HasField("claim") and shift.claim.end_time.seconds > end_s:
+        shift.claim.is_forgotten = True
+
+    closed_us = max(at_us, end_tap_us)
+    if quiet_s := find_quiet_start_s(courier, closed_us // SECOND) or timekeeping.quiet_since.seconds:
         shift.quiet_since.seconds = quiet_s
-    shift.needs_check |= bool(quiet_s) or at_us - timestamp_us(courier.online_time) >= LONG_SHIFT_US
+    shift.needs_check |= bool(quiet_s) or closed_us - timestamp_us(courier.online_time) >= LONG_SHIFT_US
     return shift
 
 
@@ -97,7 +102,7 @@ def revise_shift(state: MarketState, courier: pb.Courier, tap: pb.Occurred, draf
     tap_s = tap_us(tap, drafts.now_us) // SECOND
     end_s = min(max(tap_s, get_last_work_s(courier)), earlier.end_time.seconds)
     shift = price_shift(state, courier.courier_id, start_s, end_s, earlier.breaks.seconds, earlier.hourly_wage)
-    _add_claim(shift, courier, min(tap_s, start_s + DAY_US // SECOND))
+    _add_claim(shift, courier, tap_s)
     if (shift.end_time, shift.claim) == (earlier.end_time, earlier.claim):
         return False
 
@@ -115,7 +120,8 @@ def _add_claim(shift: pb.Shift, courier: pb.Courier, end_tap_s: int) -> None:
     """Attach a claim and mark the shift for checking if the tap times would add at least MIN_CLAIM_S of work."""
     claim = pb.ShiftClaim()
     claim.start_time.seconds = _get_start_tap_s(courier)
-    claim.end_time.seconds = courier.timekeeping.break_tap_time.seconds or end_tap_s
+    latest_s = max(shift.end_time.seconds, claim.start_time.seconds + DAY_US // SECOND)  # the limit of a correction
+    claim.end_time.seconds = courier.timekeeping.break_tap_time.seconds or min(end_tap_s, latest_s)
     claim.breaks.seconds = max(shift.breaks.seconds - courier.timekeeping.excess_breaks.seconds, 0)
     if wages.compute_worked_s(claim) >= shift.worked.seconds + MIN_CLAIM_S:
         shift.claim.CopyFrom(claim)

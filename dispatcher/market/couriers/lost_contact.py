@@ -43,11 +43,10 @@ def find_lost_jobs(state: MarketState, courier_id: str) -> Iterator[LostJob]:
     courier = state.couriers[courier_id]
     since_us = timestamp_us(courier.silent_since)
     end_after_us = duration_us(state.policy.jobs.lost_contact.end_after)
-    # The timeout restarts after an outage, because phones could not reach the market while it was down.
-    resumed_us = state.outages.recent[-1][1] if state.outages.recent else 0
 
     for job_id in get_picked_up_job_ids(state, courier):
-        counts_from_us = max(since_us, _estimate_dropoff_us(state, courier, job_id), resumed_us)
+        # The timeout restarts after an outage, because phones could not reach the market while it was down.
+        counts_from_us = max(since_us, _estimate_dropoff_us(state, courier, job_id), state.outages.resumed_us)
         yield LostJob(job_id, courier_id, since_us, counts_from_us + end_after_us)
 
 

@@ -11,6 +11,7 @@ from dispatcher.market.job_model.lifecycle import SILENT, build_release_event
 from dispatcher.market.job_model.loads import compute_peak_load, to_amounts
 from dispatcher.market.reservations.decide import end_confirmed
 from dispatcher.market.rounds.offers import build_withdrawal
+from dispatcher.market.shared.contact_gaps import end_contact_gap
 from dispatcher.market.shared.queue_rules import leave_zone_queues
 from dispatcher.market.state.couriers import get_last_work_s
 from dispatcher.market.state.drafts import Drafts
@@ -56,6 +57,13 @@ def draft_keeping(courier_id: str, job_ids: Iterable[str], keeper: pb.GoodsKeepe
         drafts.add(goods_kept=pb.GoodsKept(job_id=job_id, courier_id=courier_id, keeper=keeper))
 
 
+def find_last_work_us(state: MarketState, courier: pb.Courier) -> int:
+    """Return when an hourly courier last tapped or reported something, took a job or had one end."""
+    # Include free_time, because an accepted job can end with no reported step, for example if the client cancels it.
+    last_us = max(get_last_work_s(courier), courier.free_time.seconds) * SECOND
+    return max([last_us, *(timestamp_us(state.jobs[job_id].assign_time) for job_id in courier.job_ids)])
+
+
 def is_forgotten(state: MarketState, courier: pb.Courier, now_us: int) -> bool:
     """Return whether an hourly courier's shift is so long and inactive that it should be ended automatically.
 
@@ -65,11 +73,9 @@ def is_forgotten(state: MarketState, courier: pb.Courier, now_us: int) -> bool:
     if courier.state == pb.COURIER_STATE_OFFLINE or now_us < long_us:
         return False
 
-    # Include free_time, because an accepted job can end with no reported step, for example if the client cancels it.
-    active_us = max(get_last_work_s(courier), courier.free_time.seconds) * SECOND
+    active_us = find_last_work_us(state, courier)
     if jobs := [state.jobs[job_id] for job_id in courier.job_ids]:
         # Allow for the trip, when there are no steps to report, and for outages, when reporting is impossible.
-        active_us = max(active_us, *(timestamp_us(job.assign_time) for job in jobs))
         downtime_us = state.outages.measure_downtime_us(active_us, now_us)
         active_us += downtime_us + max(duration_us(job.trip_duration) for job in jobs)
 
@@ -151,15 +157,16 @@ def end_shift(
         state: The market's state.
         courier_id: The courier whose shift is ending.
         reason: Why the shift is ending, as recorded in the log.
-        now_us: The market time in microseconds.
+        now_us: The market time at which the shift ends, in microseconds.
         drafts: Receives the event.
-        tap_us: When the courier tapped to end the shift, if that was before ``now_us``.
+        tap_us: When the courier tapped to end the shift or the market ended it for them, if not at ``now_us``.
     """
     courier = state.courier(courier_id)
     if courier.hourly_wage:
         _draft_wages(state, courier_id, reason, build_ended_shift(state, courier, now_us, tap_us or now_us), drafts)
         return
 
+    end_contact_gap(courier, now_us, drafts)
     drafts.add(courier_offline=pb.CourierOffline(courier_id=courier_id, reason=reason))
 
 

@@ -180,6 +180,8 @@ _APPLIERS: dict[str, Callable[[MarketState, Event], None]] = require_exhaustive(
         "expense_added": jobs.expense_added,
         "contact_lost": couriers.contact_lost,
         "contact_regained": couriers.contact_regained,
+        "idle_time_stopped": couriers.idle_time_stopped,
+        "idle_time_resumed": couriers.idle_time_resumed,
         "progress_flagged": lambda _state, _event: None,
         "courier_online": couriers.courier_online,
         "courier_break_set": couriers.courier_break_set,

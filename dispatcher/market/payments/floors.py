@@ -10,7 +10,6 @@ from itertools import pairwise
 
 from dispatcher.core.events import event_body
 from dispatcher.core.ids import new_id
-from dispatcher.core.intervals import measure_outside
 from dispatcher.core.messages import copy_message
 from dispatcher.core.time_zones import to_local_day
 from dispatcher.core.times import LATEST_US, duration, duration_us, occurred_us, timestamp, timestamp_us
@@ -224,7 +223,7 @@ def _top_up_shift(state: MarketState, event: pb.Event, events: Sequence[pb.Event
     worked_until_us = end_us if courier.job_ids else timestamp_us(courier.free_time)
     event.floor.CopyFrom(_begin_work(state, clock.shift_policy, start_us, end_us))
     for counts, until_us in ((floors.PLANNED, planned_us), (floors.ONLINE, max(planned_us, worked_until_us))):
-        time_us = measure_outside([(start_us, min(until_us, end_us))], unpaid)
+        time_us = clock.measure_online_us(start_us, min(until_us, end_us), unpaid)
         event.floor.spans.add(counts=counts, start_time=courier.online_time, time=duration(time_us))
     _post_top_up(state, event, floors.SHIFT, courier.shift_pay_minor_units + clock.shift_top_up + last_pay)
 

@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from math import ceil
 
-from dispatcher.core.intervals import measure_outside
 from dispatcher.core.messages import copy_message
 from dispatcher.core.reasons import build_reason, get_why, set_why, to_money_value
 from dispatcher.core.times import SECOND, duration, duration_us, occurred_us, timestamp_us
@@ -547,8 +546,7 @@ def _to_unproven_basis_points(finding: Finding) -> int:
 def _settle_shift(state: MarketState, body: pb.CourierOffline, now_us: int) -> Hold:
     """Return a hold on the part of the hourly floor that accrued while the courier was away."""
     courier_id = body.courier_id
-    shift = timestamp_us(state.couriers[courier_id].online_time), now_us
-    online_us = measure_outside([shift], state.clocks[courier_id].unpaid)
+    online_us = state.clocks[courier_id].measure_online_us(timestamp_us(state.couriers[courier_id].online_time), now_us)
     away_us = time_away_us(state, state.courier_index[courier_id], now_us)
     if floors.ONLINE in state.job_rules.period_counts:
         body.away.CopyFrom(duration(away_us))

@@ -323,7 +323,7 @@ class _Replay:
         drafts = Drafts(self._state, at_us)
         end_shift(self._state, courier_id, "preview", at_us, drafts)
         apply_floors(self._state, drafts.events, at_us)
-        return drafts.events[0].courier_offline.postings
+        return drafts.events[-1].courier_offline.postings
 
     def _reprice_correction(self, courier_id: str, shift: pb.Shift, earlier: pb.Shift, postings: pb.Postings) -> None:
         """Reprice a corrected timesheet entry, unless its shift started before the period."""
@@ -357,7 +357,10 @@ class _Replay:
 
     def _count_time_online(self, courier_id: str, until_us: int) -> None:
         since_us = max(timestamp_us(self._state.couriers[courier_id].online_time), self._start_us)
-        self.worked_s[courier_id] += max(until_us - since_us, 0) // SECOND
+        unpaid = () if self._state.is_hourly(courier_id) else None
+        self.worked_s[courier_id] += (
+            self._state.clocks[courier_id].measure_online_us(since_us, until_us, unpaid) // SECOND
+        )
 
     # --- Pay periods
 

@@ -1,6 +1,6 @@
 """Courier state: columnar data for matching, running totals for shifts and pay periods, and admission checks."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import tzinfo
 
@@ -9,7 +9,7 @@ import numpy as np
 from dispatcher.core.exhaustive import get_enum_numbers, require_exhaustive
 from dispatcher.core.formatting import format_moment
 from dispatcher.core.ids import MAX_NEW_ROWS
-from dispatcher.core.intervals import Interval, measure_within
+from dispatcher.core.intervals import Interval, measure_outside, measure_within
 from dispatcher.core.times import LATEST_US, SECOND, duration, timestamp_us
 from dispatcher.market.job_model.loads import to_amounts
 from dispatcher.market.state.floor_tally import FloorTally
@@ -94,6 +94,8 @@ class CourierColumns:
         self.skills: dict[int, frozenset[str]] = {}
         # Numbers of the couriers whose current or most recent shift is paid by the hour.
         self.hourly: set[int] = set()
+        # Numbers of the couriers who are in a contact gap.
+        self.out_of_contact: set[int] = set()
         # Rows built by dispatcher.market.travel.plans, cached until the plan changes.
         self.plans: dict[int, Floats] = {}
         # When each plan would end without the traffic factor, cached until the plan or the courier's clock changes.
@@ -138,6 +140,9 @@ class CourierColumns:
         self.hourly.discard(number)
         if courier.hourly_wage:
             self.hourly.add(number)
+
+        if courier.HasField("uncounted_since"):
+            self.out_of_contact.add(number)
 
         self.skills.pop(number, None)
         if profile.skills:
@@ -265,6 +270,11 @@ class CourierColumns:
         """Return the sorted numbers of couriers who are free to receive an offer."""
         return self.available[: len(self.ids)].nonzero()[0]
 
+    def idle_per_job_numbers(self) -> Ints:
+        """Return the sorted numbers of online couriers who have no job and are not paid by the hour."""
+        count = len(self.ids)
+        return ((self.available[:count] | self.has_offer[:count]) > self.is_hourly[:count]).nonzero()[0]
+
     def en_route_numbers(self) -> Ints:
         """Return the sorted numbers of couriers with jobs in progress and no open offer."""
         return self.en_route[: len(self.ids)].nonzero()[0]
@@ -337,6 +347,8 @@ class Clock:
     floor_tally: FloorTally = field(default_factory=FloorTally)
     # The downtime that counts for nothing, oldest first (see ``payments.downtime``).
     unpaid: list[Interval] = field(default_factory=list)
+    # The shift's contact gaps, oldest first (see ``shared.contact_gaps``). One that still lasts ends at LATEST_US.
+    gaps: list[Interval] = field(default_factory=list)
 
     @property
     def leg_start_us(self) -> int:
@@ -348,7 +360,9 @@ class Clock:
         if at_us <= self.counted_until_us:
             return
 
-        elapsed_us = self._measure_since_counted(at_us) if self.unpaid else at_us - self.counted_until_us
+        elapsed_us = at_us - self.counted_until_us
+        if self.unpaid or self.gaps:
+            elapsed_us = self._measure_since_counted(at_us)
         self.counted_until_us = at_us
         self._add_time(state, elapsed_us)
 
@@ -367,8 +381,12 @@ class Clock:
             if phase != WAITING:
                 self.unchecked_us += elapsed_us
 
+    def measure_online_us(self, from_us: int, until_us: int, unpaid: Sequence[Interval] | None = None) -> int:
+        """Return how much of a part of the shift counts as time online. ``unpaid`` replaces the clock's downtime."""
+        return measure_outside([(from_us, until_us)], [*(self.unpaid if unpaid is None else unpaid), *self.gaps])
+
     def _measure_since_counted(self, at_us: int) -> int:
-        return at_us - self.counted_until_us - measure_within(self.unpaid, self.counted_until_us, at_us)
+        return self.measure_online_us(self.counted_until_us, at_us)
 
     def period_work(self, state: pb.CourierState.ValueType, now_us: int) -> floors.Work:
         """Return the work done in the pay period, including the current phase."""
@@ -424,6 +442,7 @@ class Clock:
         self.counted_until_us = now_us
         self.shift_us = [0, 0, 0, 0]
         self.shift_top_up = 0
+        self.gaps = []
 
     def add_top_up(self, amount: int, counted: frozenset[int]) -> None:
         """Credit the shift with part of a pay period's top-up, in proportion to its share of the counted time."""

@@ -28,6 +28,11 @@ class Outages(FeatureState):
     restore_gap: Interval | None = None
     saved_us: int = 0
 
+    @property
+    def resumed_us(self) -> int:
+        """When the latest outage ended, or 0 if there has been none."""
+        return self.recent[-1][1] if self.recent else 0
+
     def measure_uptime_us(self, from_us: int, until_us: int) -> int:
         """Return for how long the market was running between two times."""
         return max(until_us - from_us, 0) - measure_within(self.recent, from_us, until_us)

@@ -1,5 +1,6 @@
 """Smooth out revisions to courier time for Prometheus, which cannot amend samples it has already stored."""
 
+from dataclasses import replace
 from math import ceil
 
 from dispatcher.measures.records.couriers import AT_PICKUP, EN_ROUTE, ON_JOB, WAITING, TimeSpent
@@ -16,6 +17,7 @@ class PacedTime:
     def __init__(self) -> None:
         self._parts_us: list[int] = []
         self._online_us = 0
+        self._out_of_contact_us = 0
 
     def advance_to(self, time: TimeSpent) -> TimeSpent:
         """Distribute the online time since the last call to the categories that trail ``time``; return the totals."""
@@ -27,7 +29,8 @@ class PacedTime:
 
         self._parts_us = [part + ceil(share * lag) for part, lag in zip(parts_us, lags_us, strict=True)]
         self._online_us = time.online_us
-        return _join(self._parts_us)
+        self._out_of_contact_us = max(self._out_of_contact_us, time.out_of_contact_us)
+        return replace(_join(self._parts_us), out_of_contact_us=self._out_of_contact_us)
 
 
 def _split(time: TimeSpent) -> list[int]:

@@ -25,7 +25,7 @@ import { currencyOf, market, minorUnits, money, moneyOf, sum } from "/assets/sha
 import { nameOf } from "/assets/shared/names.js";
 import { followPolicy } from "/assets/shared/notice.js";
 import { reportForm } from "/assets/shared/reports.js";
-import { timesheet } from "/assets/shared/timesheet.js";
+import { shiftTimes, timesheet } from "/assets/shared/timesheet.js";
 import { openVehicle } from "/assets/shared/vehicle.js";
 import { saveProof, witness, witnessTimesheet } from "/assets/shared/witness.js";
 import { write } from "/assets/shared/writes.js";
@@ -216,6 +216,8 @@ const timeAndJob = ({ time, jobId, jobNumber }) =>
     jobNumber && el("div", { class: "quiet job", title: jobId }, gettext("Job #{number}", { number: jobNumber })),
   );
 
+let shownUncounted = "";
+
 function drawHours() {
   if (!statement) return;
   const atPickup = seconds(statement.atPickup);
@@ -239,6 +241,35 @@ function drawHours() {
   const onJobs = gettext("You spent {share} of that time on jobs.", { share: share(rows[3].value / all) });
   charts.parts("hours", rows, sentence);
   $("hours-text").textContent = all ? `${sentence} ${onJobs}` : gettext("You weren’t online during this period.");
+  drawUncounted();
+}
+
+/** List the idle time that doesn't count as online, with a way to appeal each gap in contact. */
+function drawUncounted() {
+  const outOfContact = seconds(statement.outOfContact);
+  const downtime = seconds(statement.idleDowntime);
+  /** @param {api.ContactGap} gap */
+  const item = (gap) =>
+    el(
+      "li",
+      {},
+      shiftTimes(gap),
+      button(gettext("View or appeal"), () => attempt(() => openDecision(gap)), {
+        "aria-description": shiftTimes(gap),
+      }),
+    );
+  const gaps = (statement.contactGaps ?? []).filter(({ decisionId }) => decisionId);
+  const parts = [
+    outOfContact >= 1 &&
+      el("p", {}, gettext("Out of contact, not counted: {duration}.", { duration: span(outOfContact) })),
+    gaps.length > 0 && el("ol", { class: "timesheet" }, ...gaps.toReversed().map(item)),
+    downtime >= 60 &&
+      el("p", {}, gettext("Service unavailable, not counted: {duration}.", { duration: span(downtime) })),
+  ];
+  const shown = JSON.stringify([gaps, span(outOfContact), span(downtime)]);
+  if (shown === shownUncounted) return; // keep the keyboard focus
+  shownUncounted = shown;
+  $("uncounted").replaceChildren(...parts.filter(Boolean));
 }
 
 let shownSheet = "";

@@ -50,11 +50,11 @@ export function wagesSection({ month, wages = [] }, reload) {
 /** Open a courier's timesheet. `month` defaults to the current month. `changed()` is called after a correction. */
 export function openTimesheet(person, month = "", changed = () => {}) {
   const [body, error] = [el("div", { class: "stack" }), errorLine()];
-  // Prefill the form with the times that the courier's phone reported.
+  // Prefill the form with the times that the courier's phone reported. Nobody reported the end of a forgotten shift.
   const correct = (shift) => () =>
     openCorrection(
       person.personId,
-      { ...shift, ...shift.claim },
+      { ...shift, ...shift.claim, ...(shift.claim?.isForgotten && { endTime: shift.endTime }) },
       () => isCurrent(shift),
       (saved) => Promise.all([show(saved), changed()]),
     );

@@ -27,14 +27,19 @@ export const workedSeconds = (rows) => rows.reduce((all, { shift }) => all + sec
 const doubts = ({ quietSince, claim }) =>
   [
     quietSince && gettext("No activity was recorded for several hours after {time}.", { time: shortTime(quietSince) }),
+    claim?.isForgotten &&
+      gettext("The shift was left running until {time}. The rest is paid only if an operator confirms it.", {
+        time: shortTime(claim.endTime),
+      }),
     claim &&
+      !claim.isForgotten &&
       gettext("Updates that arrived late from the phone show {times}, with {breaks} of breaks.", {
         times: shiftTimes(claim),
         breaks: minutes(seconds(claim.breaks)),
       }),
   ].filter(Boolean);
 
-/** @param {api.ShiftClaim} shift */
+/** @param {api.ShiftClaim | api.ContactGap} shift */
 export function shiftTimes({ startTime, endTime }) {
   const isOneDay = localDate(epoch(startTime)) === localDate(epoch(endTime));
   return `${shortTime(startTime)} – ${isOneDay ? moment(epoch(endTime), false) : shortTime(endTime)}`;

@@ -28,6 +28,11 @@ def unpaid_share(window: str, by: str = "") -> str:
     return f"{growth('gig_unpaid_time_seconds', window, by=by)} / scalar({growth('gig_courier_time_seconds', window)})"
 
 
+def out_of_contact_share(window: str) -> str:
+    """Return a query for the idle time out of contact, relative to the time online."""
+    return f"{growth('gig_out_of_contact_seconds', window)} / {growth('gig_courier_time_seconds', window)}"
+
+
 def take_rate(window: str) -> str:
     """Return a query for the share of after-tax fares that the platform keeps."""
     return f"1 - {growth('gig_pay_minor', window, EARNED)} / ({growth('gig_net_fares_minor', window)} > 0)"

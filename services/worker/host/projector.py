@@ -185,7 +185,7 @@ class Projector:
             try:
                 rows = Rows()
                 for applied in batch:
-                    rows.add(applied.event, applied.kind, applied.jobs, applied.phases)
+                    rows.add(applied.event, applied.kind, applied.jobs, applied.phases, applied.uncounted)
                 await self._projections.write(rows, complete_until)
             except TablesBehind, StaleWriter:
                 raise

@@ -8,9 +8,10 @@ from datetime import date, timedelta, tzinfo
 from typing import Any
 
 from dispatcher.core.errors import InvalidField
+from dispatcher.core.intervals import Interval, measure_outside, measure_union
 from dispatcher.core.messages import value_name
 from dispatcher.core.time_zones import day_start_us, parse_time_zone
-from dispatcher.core.times import HOUR_US, timestamp_us
+from dispatcher.core.times import HOUR_US, LATEST_US, MICROSECOND, timestamp_us
 from dispatcher.ledger.journal import EXPENSE, TIP, WORKERS
 from dispatcher.log.lookups import Opinion, PayLine
 from dispatcher.market.job_model import lifecycle
@@ -25,18 +26,42 @@ from gig.v1 import pb
 NO_TIME = timedelta()
 
 
+@dataclass(frozen=True, slots=True)
+class TimeOnShift:
+    """A courier's time in each phase, and the idle time that is not part of any."""
+
+    phases: dict[int, timedelta]
+    out_of_contact: timedelta = NO_TIME
+    idle_downtime: timedelta = NO_TIME
+    gaps: Sequence[pb.ContactGap] = ()
+
+
+def divide_time(
+    periods: dict[int, list[Interval]], gaps: Sequence[pb.ContactGap], outages: Sequence[Interval]
+) -> TimeOnShift:
+    """Add up the periods of each phase, taking the contact gaps and outages out of the time spent waiting for jobs."""
+    phases = {phase: measure_union(intervals) * MICROSECOND for phase, intervals in periods.items()}
+    waiting = periods.get(WAITING, [])
+    silences = [(timestamp_us(gap.start_time), timestamp_us(gap.end_time) or LATEST_US) for gap in gaps]
+    while_running = measure_outside(waiting, outages) * MICROSECOND
+    counted = measure_outside(waiting, [*outages, *silences]) * MICROSECOND
+
+    idle_downtime = phases.get(WAITING, NO_TIME) - while_running
+    return TimeOnShift(phases | {WAITING: counted}, while_running - counted, idle_downtime, gaps)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WorkRecords:
     """A worker's records for a period.
 
     Attributes:
         jobs: The worker's own part of each job.
-        phases: The time spent in each phase.
+        time: The time online, and the idle time that does not count.
     """
 
     lines: Sequence[PayLine]
     jobs: Sequence[pb.Job]
-    phases: dict[int, timedelta]
+    time: TimeOnShift
     opinions: Sequence[Opinion]
     transfers: Sequence[PayLine] = ()
     engaged_metres: int | None = None
@@ -53,7 +78,7 @@ def build_statement(work: WorkRecords, default_currency: str) -> pb.GetStatement
     expenses = sum(line.minor_units for line in work.lines if line.kind == EXPENSE)
     earned = total - tips - expenses
 
-    spent = {phase: work.phases.get(phase, NO_TIME) for phase in (WAITING, TO_PICKUP, AT_PICKUP, WITH_JOB)}
+    spent = {phase: work.time.phases.get(phase, NO_TIME) for phase in (WAITING, TO_PICKUP, AT_PICKUP, WITH_JOB)}
     reviewing = sum((opinion.spent for opinion in work.opinions), NO_TIME)
     engaged = spent[TO_PICKUP] + spent[AT_PICKUP] + spent[WITH_JOB] + reviewing
 
@@ -64,6 +89,7 @@ def build_statement(work: WorkRecords, default_currency: str) -> pb.GetStatement
         jobs=_count_jobs(work),
         tasks=_build_tasks(work),
         engaged_metres=work.engaged_metres,
+        contact_gaps=work.time.gaps,
         tips=_to_money(tips, currency),
         expenses=_to_money(expenses, currency),
         per_online_hour=_to_money(_compute_hourly_rate(earned, spent[WAITING] + engaged), currency),
@@ -73,6 +99,8 @@ def build_statement(work: WorkRecords, default_currency: str) -> pb.GetStatement
     response.to_pickup.FromTimedelta(spent[TO_PICKUP] + spent[AT_PICKUP])
     response.at_pickup.FromTimedelta(spent[AT_PICKUP])
     response.with_job.FromTimedelta(spent[WITH_JOB])
+    response.out_of_contact.FromTimedelta(work.time.out_of_contact)
+    response.idle_downtime.FromTimedelta(work.time.idle_downtime)
     return response
 
 

@@ -45,6 +45,8 @@ BODY_FIELDS: Fields = {
     "courier_break_set": _fields("courier_id", "on_break", occurred=OCCURRED),
     "shift_revised": _fields("courier_id", "shift", "earlier_shift") | PAYMENT,
     "courier_offline": _fields("courier_id", "shift", occurred=OCCURRED) | PAYMENT,
+    "idle_time_stopped": _fields("courier_id", "last_heard_time", "stop_time"),
+    "idle_time_resumed": _fields("courier_id", "gap"),
     "queue_joined": _fields("courier_id"),
     "queue_left": _fields("courier_id"),
     "offer_made": _fields(

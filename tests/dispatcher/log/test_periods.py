@@ -1,7 +1,6 @@
 """The queries of a statement skip a courier's past, and still count every second and metre of their period."""
 
 from collections import Counter
-from datetime import timedelta
 from itertools import accumulate
 from uuid import uuid4
 
@@ -42,6 +41,7 @@ async def test_a_period_counts_as_by_hand_also_after_late_reports(pool, changes,
         seconds[phase] += 1
 
     arguments = pool, store.market_id, "bo", period.start * SECOND, period.stop * SECOND
-    spent = {phase: time for phase, time in (await lookups.fetch_time_by_phase(*arguments)).items() if time}
-    assert spent == {phase - 1: timedelta(seconds=count) for phase, count in seconds.items() if phase}
+    periods = await lookups.fetch_phase_periods(*arguments)
+    spent = {phase: time_us for phase in periods if (time_us := sum(end - start for start, end in periods[phase]))}
+    assert spent == {phase - 1: count * SECOND for phase, count in seconds.items() if phase}
     assert (await lookups.fetch_engaged_metres(*arguments) or 0) == sum(began_s in period for began_s, _ in rows)

@@ -11,6 +11,7 @@ from dispatcher.measures.declaration import (
     Values,
     gauge,
     measure,
+    to_sample,
     to_samples,
 )
 from dispatcher.measures.reading import Population, Reading, courier_column, population_statistic
@@ -54,9 +55,39 @@ def courier_time(reading: Reading) -> Value:
     """Total online time, by phase.
 
     The phases are waiting for jobs, en route to pickup, waiting at pickup and on job. If a courier has several jobs,
-    the one that is furthest along determines the phase.
+    the one that is furthest along determines the phase. Unless they earn a wage, their waiting time leaves out the
+    server's downtime and their time out of contact.
     """
     return to_seconds_by_phase(reading.time)
+
+
+def _read_courier_out_of_contact(courier: CourierRecord, _records: Records) -> Values:
+    return {"all": courier.time.out_of_contact_us / SECOND}
+
+
+@measure(
+    "out_of_contact",
+    family=Family.MONETISATION,
+    name="Out of contact, not counted",
+    unit=Unit.SECONDS,
+    formula="total idle time from the end of couriers.position_limit until the next contact or the end of the shift",
+    source="this project: a platform could hide unpaid waiting here by shortening the limit",
+    metrics=(
+        gauge(
+            "gig_out_of_contact_seconds",
+            "Idle time on shift that does not count as time online, because the courier was out of contact",
+            lambda reading: to_sample(reading.paced_time.out_of_contact_us / SECOND),
+        ),
+    ),
+    courier_values=_read_courier_out_of_contact,
+    comparable=False,
+)
+def out_of_contact(reading: Reading) -> Value:
+    """Idle time on shift in which a courier was out of contact and got no offers.
+
+    It is not part of the time online in any other measure. Couriers on a wage have none.
+    """
+    return reading.time.out_of_contact_us / SECOND
 
 
 def _read_courier_utilisation(courier: CourierRecord, _records: Records) -> Values:
