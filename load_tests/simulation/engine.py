@@ -11,8 +11,9 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import PolicyError, WrongState
 from dispatcher.core.ids import SECRET_BYTES
 from dispatcher.core.plugins import Plugin
+from dispatcher.core.times import SECOND
 from dispatcher.market import Market, PositionDelta, Round, queries
-from dispatcher.market.engine.scheduler import Chore, Scheduler, SimulatedPositions
+from dispatcher.market.engine.scheduler import CHECK_INTERVAL_S, Chore, PositionSource, Scheduler, SimulatedPositions
 from dispatcher.market.rounds.decide import solve_with_plugin
 from dispatcher.policy.defaults import without_client_limits
 from gig.v1 import pb
@@ -26,7 +27,7 @@ NEVER = 2**62
 SECRET = bytes(range(SECRET_BYTES))
 # The number of actions between progress reports.
 REPORT_EVERY = 500
-# Simulated phones never lose contact, so skip the background checks for that.
+# Unless phones can fall silent, skip the background checks for that.
 SIMULATED_CHORES = tuple(work for work in Chore if work not in (Chore.CONTACT, Chore.SILENCE))
 
 # Called with the market time in microseconds.
@@ -47,18 +48,26 @@ class Priority(IntEnum):
     IDLE = 6
     OPINION = 7
     REVIEW = 8
+    CHECK = 9
     # The market's scheduler runs last.
-    STEP = 9
+    STEP = 10
 
 
 class Simulation:
     """A market on a simulated clock.
 
     Subclasses schedule client and courier actions and supply courier positions. By default, couriers accept every
-    offer immediately. ``sink`` receives every event.
+    offer immediately. ``sink`` receives every event, and the scheduler runs ``chores``.
     """
 
-    def __init__(self, market: Market, policy: pb.Policy, start_us: int, sink: EventSink) -> None:
+    def __init__(
+        self,
+        market: Market,
+        policy: pb.Policy,
+        start_us: int,
+        sink: EventSink,
+        chores: tuple[Chore, ...] = SIMULATED_CHORES,
+    ) -> None:
         self.market = market
         self.policy = policy
         self._sink = sink
@@ -74,8 +83,10 @@ class Simulation:
         # The number of queued actions, excluding scheduler steps.
         self._pending = 0
 
-        self._scheduler = Scheduler(market, start_us, SIMULATED_CHORES)
-        self._positions = SimulatedPositions(lambda: market, self.collect_position_updates)
+        self._scheduler = Scheduler(market, start_us, chores)
+        self.positions: PositionSource = SimulatedPositions(lambda: market, self.collect_position_updates)
+        # The time of the latest step that ``schedule_check`` asked for.
+        self._check_us = NEVER
         # The time of the earliest queued scheduler step.
         self._next_step_us = NEVER
 
@@ -94,6 +105,10 @@ class Simulation:
         """Schedule the progress of a courier who has just accepted an offer."""
         raise NotImplementedError
 
+    def is_answering(self, courier_id: str) -> bool:  # noqa: ARG002 - used by subclasses with silent couriers
+        """Return whether the courier responds to offers and confirmation requests. By default, everyone does."""
+        return True
+
     def react(self, events: list[pb.Event]) -> None:
         """Let people react to the market's background events, such as surge ticks. Does nothing by default."""
 
@@ -110,6 +125,18 @@ class Simulation:
         if priority is not Priority.STEP:
             self._pending += 1
         heapq.heappush(self._queue, (at_us, priority, self._counter, action))
+
+    def schedule_check(self, at_us: int) -> None:
+        """Make the scheduler check couriers' contact at ``at_us``, or within its check interval after that.
+
+        The scheduler does not ask to be woken for these checks. It skips one that follows the last too closely, so it
+        is woken twice.
+        """
+        for step_us in (at_us, at_us + CHECK_INTERVAL_S * SECOND):
+            self.schedule(step_us, Priority.CHECK, self._request_step)
+
+    def _request_step(self, now: int) -> None:
+        self._check_us = now
 
     def play(self, progress: ProgressCallback, matcher: Plugin | None = None) -> None:
         """Run the simulation to completion.
@@ -155,7 +182,7 @@ class Simulation:
             if is_end_of_moment:
                 quiet_until_us = self._scheduler.quiet_until_us()
                 # Usually no scheduler step is needed now, and the next one is already queued.
-                if now >= quiet_until_us or now <= self._rounds_after_us:
+                if now >= quiet_until_us or now <= self._rounds_after_us or now == self._check_us:
                     round_ = self._step(now)
                     if round_ is not None:
                         yield round_
@@ -187,7 +214,7 @@ class Simulation:
     def _step(self, now: int) -> Round | None:
         """Run any background work that is due, and open a matching round if a batch window has just ended."""
         step_events: list[pb.Event] = []
-        for events in self._scheduler.step(self._positions, now):
+        for events in self._scheduler.step(self.positions, now):
             self.apply(events)
             self.react(events)
             step_events += events
@@ -207,7 +234,7 @@ class Simulation:
             return None
 
         self._round_began = perf_counter()
-        round_ = self._scheduler.open_round(self._positions, now)
+        round_ = self._scheduler.open_round(self.positions, now)
         if self._scheduler.is_stuck:
             self._pause_rounds(now)
         return round_
@@ -249,13 +276,15 @@ class Simulation:
         self.drive(offer, now)
 
     def _keep_reservations(self, events: list[pb.Event], now: int) -> None:
-        """Have couriers accept and confirm every reservation that they are offered."""
+        """Have couriers accept and confirm every reservation that they are offered, unless they are silent."""
         for event in events:
-            if event.HasField("reservation_offered"):
+            if event.HasField("reservation_offered") and self.is_answering(event.reservation_offered.offer.courier_id):
                 offer = event.reservation_offered.offer
                 answer = pb.OfferAnswer(offer_id=offer.offer_id, answer=pb.ANSWER_ACCEPT)
                 self.decide(Command(pb.AnswerOfferRequest(courier_id=offer.courier_id, answer=answer)), now)
-            elif event.HasField("confirmation_requested"):
+            elif event.HasField("confirmation_requested") and self.is_answering(
+                event.confirmation_requested.courier_id
+            ):
                 body = event.confirmation_requested
                 with suppress(WrongState):  # The courier's shift has ended.
                     self.decide(

@@ -3,10 +3,11 @@
 from bisect import bisect_right
 from itertools import accumulate
 from math import exp, log
+from typing import NamedTuple
 
 import numpy as np
 
-from dispatcher.core.times import SECOND
+from dispatcher.core.times import MINUTE_US, SECOND
 from dispatcher.market.job_model.stops import BETWEEN
 from load_tests.random_streams import RngStream, draw, hash_name, normal_quantiles
 from load_tests.simulation.behaviour.settings import (
@@ -18,9 +19,17 @@ from load_tests.simulation.behaviour.settings import (
     OutsideWork,
     Patience,
     Ready,
+    Silence,
     StarShares,
     Traits,
 )
+
+
+class Gap(NamedTuple):
+    """A period with a locked phone: its earliest start in the simulated day and its length, in microseconds."""
+
+    start_us: int
+    length_us: int
 
 
 def draw_answer_delay_s(model: Answer, seed: int, courier: int, job: int) -> float | None:
@@ -86,6 +95,21 @@ def draw_outside_work_s(model: OutsideWork, seed: int, courier: int, idle_period
     return lognormal_quantile(
         model.median_minutes * 60, model.sigma, draw(seed, RngStream.OUTSIDE_TIME, courier, idle_period)
     )
+
+
+def closes_page(model: Silence, seed: int, courier: int, shift: int) -> bool:
+    """Return whether the courier ends a shift by closing the page. ``shift`` is its row in the roster."""
+    return draw(seed, RngStream.CLOSED_PAGE, courier, shift) < model.closed_page_share
+
+
+def draw_gap(model: Silence, seed: int, courier: int, shift: int, online_us: int, offline_us: int) -> Gap | None:
+    """Draw the silent gap of a shift from ``online_us`` to ``offline_us``, or return None if it has none."""
+    if draw(seed, RngStream.GAP, courier, shift) >= model.gap_share:
+        return None
+
+    start_us = online_us + int(draw(seed, RngStream.GAP_START, courier, shift) * (offline_us - online_us))
+    rank = draw(seed, RngStream.GAP_LENGTH, courier, shift)
+    return Gap(start_us, round(lognormal_quantile(model.gap_median_minutes, model.gap_sigma, rank) * MINUTE_US))
 
 
 def draw_traits(model: Traits, seed: int, courier: int) -> tuple[float, str]:

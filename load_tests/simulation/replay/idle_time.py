@@ -40,6 +40,10 @@ class SimulatedCourier:
     online: bool = False
     # Whether the shift is over, so that the courier will go offline after finishing their current jobs.
     leaving: bool = False
+    # Whether the courier will end this shift by closing the page, instead of going offline.
+    closes_page: bool = False
+    # Whether the courier has locked their phone or closed the page.
+    is_silent: bool = False
     latitude: float = 0.0
     longitude: float = 0.0
     to_latitude: float = 0.0
@@ -111,7 +115,7 @@ class IdleTimeHost(Protocol):
         ...
 
     def is_free(self, courier: SimulatedCourier) -> bool:
-        """Return whether the courier is online without a job."""
+        """Return whether the courier is online and in contact, without a job."""
         ...
 
     def reposition(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> None:
