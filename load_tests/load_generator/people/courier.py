@@ -3,6 +3,7 @@
 import asyncio
 import time
 from dataclasses import dataclass, field
+from math import inf
 from random import gauss
 from typing import Any
 
@@ -26,7 +27,7 @@ from load_tests.load_generator.people.run_context import RunContext
 from load_tests.random_streams import hash_name
 from load_tests.simulation.behaviour import choices
 from load_tests.simulation.behaviour.orders import Request
-from services.runtime.tasks import start_task, wait_for
+from services.runtime.tasks import end_tasks, start_task, wait_for
 
 # Market seconds after which a courier with a restricted account tries to go online again.
 RETRY_S = 600.0
@@ -77,6 +78,8 @@ class Shift:
         number: The key for the courier's random draws.
         leaves_s: When the courier goes offline, or None to stay online until the end.
         closes_s: When the app closes, even in the middle of a job, or None to keep it open.
+        closes_page: Whether the courier leaves by closing the page after their last job, instead of going offline.
+        gap: The period in which the courier's phone is locked, if any.
     """
 
     courier_id: str
@@ -86,6 +89,8 @@ class Shift:
     begins_s: float = 0.0
     leaves_s: float | None = None
     closes_s: float | None = None
+    closes_page: bool = False
+    gap: choices.Gap | None = None
 
 
 class CourierApp:
@@ -122,6 +127,10 @@ class CourierApp:
         # Whether a GoOnline request is in flight.
         self._going_online = False
         self._leaving = False
+        # The market time in microseconds at which the courier unlocked their phone, or 0.
+        self._unlocked_us = 0
+        # Set by every response from the server, since any of them can leave the courier idle.
+        self._received = asyncio.Event()
 
         # The jobs and remaining stops most recently reported by the server.
         self._jobs: dict[str, pb.Job] = {}
@@ -133,20 +142,67 @@ class CourierApp:
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def work(self) -> None:
-        """Run until cancelled, reconnecting as needed. Raise CallError if reconnecting would not help."""
+        """Run until cancelled or the courier closes the page. Raise CallError if reconnecting would not help."""
+        shift = self._shift
+        run = self._run
+        leaves_s = inf if shift.leaves_s is None else shift.leaves_s
+
         try:
-            await self._stream.run()
+            if shift.gap is not None:
+                await self._stream_until_idle(run.to_market_s(shift.gap.start_us))
+                unlock_s = run.clock.seconds() + shift.gap.length_us / SECOND * run.population.pace
+                if shift.closes_page and unlock_s >= leaves_s:
+                    return
+
+                await run.clock.sleep_until(min(unlock_s, leaves_s))
+                self._unlocked_us = run.clock.to_unix_us(run.clock.seconds())
+
+            if shift.closes_page:
+                await self._stream_until_idle(leaves_s)
+            else:
+                await self._stream.run()
         finally:
-            for task in self._tasks:
-                task.cancel()
-            if self._driving is not None:
-                self._driving.cancel()
+            self._cancel_tasks()
 
     async def leave_at(self, at_s: float) -> None:
-        """Go offline at ``at_s`` (in market seconds). The market lets the courier finish their current job."""
+        """End the shift at ``at_s`` (in market seconds). The courier finishes their current job."""
         await self._run.clock.sleep_until(at_s)
         self._leaving = True
-        self._send(go_offline=pb.GoOffline(reason="end of the shift"))
+        if not self._shift.closes_page:
+            self._send(go_offline=pb.GoOffline(reason="end of the shift"))
+
+    async def _stream_until_idle(self, from_s: float) -> None:
+        """Stay connected until the courier is first idle at or after ``from_s``, then drop the stream unannounced."""
+        tasks = [asyncio.create_task(self._stream.run()), asyncio.create_task(self._wait_until_idle(from_s))]
+        try:
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            for task in done:
+                task.result()
+            self.fall_silent()
+        finally:
+            await end_tasks(tasks)
+
+    async def _wait_until_idle(self, from_s: float) -> None:
+        await self._run.clock.sleep_until(from_s)
+        while self._jobs or self._plan or self.open_reports or not self._stream.is_connected:
+            self._received.clear()
+            await self._received.wait()
+
+    def fall_silent(self) -> None:
+        """Stop driving, answering and sending positions until the next welcome message."""
+        self._online = False
+        self._cancel_tasks()
+        self._record.forget_pending()
+
+        now_s = self._run.clock.seconds()
+        here = self._run.city.nearest(*self._drive.position_at(now_s))
+        self._drive = Drive(here, here, now_s, now_s)
+
+    def _cancel_tasks(self) -> None:
+        for task in self._tasks:
+            task.cancel()
+        if self._driving is not None:
+            self._driving.cancel()
 
     def send_position(self, now_s: float) -> None:
         """Send the current position, unless the courier is offline or an earlier message is still queued."""
@@ -190,6 +246,7 @@ class CourierApp:
 
     def on_welcome(self, welcome: pb.Welcome) -> None:
         """Go online unless the market already considers the courier online, and resume the plan."""
+        self._received.set()
         self._online = welcome.HasField("courier") and welcome.courier.state != pb.COURIER_STATE_OFFLINE
         self._go_online()
 
@@ -199,6 +256,7 @@ class CourierApp:
 
     def on_ack(self, message: pb.ConnectRequest) -> None:
         """Record an acknowledgement, and mark the courier as online if it is for a GoOnline request."""
+        self._received.set()
         self._record.add_ack(message)
         if not message.HasField("locations"):
             self.open_reports -= 1
@@ -208,6 +266,7 @@ class CourierApp:
 
     def on_refusal(self, message: pb.ConnectRequest, refusal: pb.Refusal) -> None:
         """Record a rejection. If a progress report was rejected (say, for a missing code), report the job as failed."""
+        self._received.set()
         self._record.add_refusal(message, refusal)
         if not message.HasField("locations"):
             self.open_reports -= 1
@@ -220,6 +279,7 @@ class CourierApp:
 
     def on_message(self, response: pb.ConnectResponse) -> None:
         """Handle an offer, a confirmation or change request, a job or plan update, or a notice."""
+        self._received.set()
         match response.WhichOneof("message"):
             case "offer":
                 self._receive_offer(response.offer)
@@ -275,6 +335,9 @@ class CourierApp:
         start_task(self._answer(offer), self._tasks)
 
     async def _answer(self, offer: pb.Offer) -> None:
+        if 0 < timestamp_us(offer.expire_time) <= self._unlocked_us:
+            return  # The server resends what the app missed, but this offer expired while the phone was locked.
+
         population = self._run.population
         received_s = self._run.clock.seconds()
         request = await self._clients.find_request(offer.jobs[0].job_id)
@@ -286,6 +349,8 @@ class CourierApp:
 
         due_s = received_s + delay_us / SECOND
         await self._run.clock.sleep_until(due_s)
+        if self._leaving and self._shift.closes_page:
+            return  # The market does not know that the shift is over.
 
         accepted = population.will_accept(offer, self._shift.number, row, due_s - self._free_s)
         answer = pb.ANSWER_ACCEPT if accepted else pb.ANSWER_DECLINE
@@ -487,6 +552,10 @@ class StreamRecord:
         clock = self._run.clock
         late_s = 0.0 if due_s is None else max(clock.seconds() - due_s, 0.0) / clock.speed
         self._sent_at[id(message)] = (f"Connect/{message.WhichOneof('message')}", now - late_s, now)
+
+    def forget_pending(self) -> None:
+        """Stop timing the messages in flight, so that a silence does not count as the server's latency."""
+        self._sent_at.clear()
 
     def add_ack(self, message: pb.ConnectRequest) -> None:
         """Record an acknowledgement."""

@@ -26,6 +26,7 @@ from load_tests.load_generator.people.courier import Shift
 from load_tests.load_generator.people.run_context import CourierTally, RunContext
 from load_tests.load_generator.people.scenario import LoadScenario
 from load_tests.load_generator.people.tokens import Wallet
+from load_tests.simulation.behaviour import choices
 from load_tests.simulation.behaviour.population import Population
 from load_tests.simulation.behaviour.settings import Behaviour
 from load_tests.simulation.replay.baseline_prices import FARE, BaselinePrices, check_currency
@@ -385,18 +386,25 @@ def build_shifts(day: Day, run: RunContext) -> list[Shift]:
     roster = day.roster
     numbers = roster.number_couriers()
     tail_s = _compute_long_tail_s(day)
-    return [
-        Shift(
-            courier_id=f"{roster.courier_ids[row]}.{row}",
+    silence = run.population.behaviour.couriers.silence
+    seed = run.population.seed
+
+    shifts = []
+    for row, courier_id in enumerate(roster.courier_ids):
+        number = numbers[courier_id]
+        shift = Shift(
+            courier_id=f"{courier_id}.{row}",
             home=CityPoint(roster.latitude[row], roster.longitude[row], row),
-            number=numbers[roster.courier_ids[row]],
+            number=number,
             profile=build_profile(day, run.population.policy, row),
             begins_s=run.to_market_s(roster.online_us[row]),
             leaves_s=run.to_market_s(roster.offline_us[row]),
             closes_s=run.to_market_s(roster.offline_us[row]) + tail_s * run.population.pace,
+            closes_page=choices.closes_page(silence, seed, number, row),
+            gap=choices.draw_gap(silence, seed, number, row, roster.online_us[row], roster.offline_us[row]),
         )
-        for row in range(len(roster))
-    ]
+        shifts.append(shift)
+    return shifts
 
 
 def _build_extra_shifts(plan: LoadPlan, clock_speed: float) -> list[Shift]:

@@ -22,6 +22,7 @@ from load_tests.load_generator.people.clients import Clients
 from load_tests.load_generator.people.clock import MarketClock
 from load_tests.load_generator.people.courier import CourierApp, Shift, StreamRecord
 from load_tests.load_generator.people.run_context import RunContext
+from load_tests.load_generator.playback.runner import Latencies
 from load_tests.simulation.behaviour import settings
 from load_tests.simulation.behaviour.population import Population
 from services.calls.errors import to_status
@@ -105,6 +106,27 @@ async def test_a_late_answer_is_a_problem_and_one_to_a_withdrawn_offer_is_not(ru
     for error in (WrongState("OFFER_WITHDRAWN", "withdrawn"), WrongState("OFFER_TIMED_OUT", "late")):
         StreamRecord(run, "bo").add_refusal(answer, pb.Refusal(status=to_status(error)))
     assert run.tally.refusals == {("offer answer", "late"): 1}
+
+
+async def test_a_silence_does_not_count_as_latency(run) -> None:
+    run.timing = Latencies()
+    record = StreamRecord(run, "bo")
+    message = pb.ConnectRequest(locations={})
+    record.add_message(message)
+    record.forget_pending()
+    record.add_ack(message)
+    assert run.timing.calls == 0
+
+
+async def test_a_courier_who_closes_the_page_drops_the_stream_and_stays_online(market, run) -> None:
+    async with grpc.aio.insecure_channel(f"127.0.0.1:{market.port}") as channel:
+        shift = Shift(courier_id="cy", home=run.city.nearest(*HERE), number=1, leaves_s=0.0, closes_page=True)
+        app = CourierApp(run, Server(channel), shift, Clients(run, [channel]))
+        await app.work()
+        await app.leave_at(0.0)
+
+    assert not app.open_reports
+    assert queries.courier(market.host.runtime.market, "cy").state != pb.COURIER_STATE_OFFLINE
 
 
 async def test_it_is_no_problem_that_a_restricted_courier_cannot_go_online(run) -> None:
