@@ -100,7 +100,10 @@ def revise_shift(state: MarketState, courier: pb.Courier, tap: pb.Occurred, draf
         return False
 
     tap_s = tap_us(tap, drafts.now_us) // SECOND
-    end_s = min(max(tap_s, get_last_work_s(courier)), earlier.end_time.seconds)
+    # A tap from before the market ended a forgotten shift shows that it was not forgotten.
+    was_running = earlier.claim.is_forgotten and tap_s < earlier.claim.end_time.seconds
+    latest_s = earlier.claim.end_time.seconds if was_running else earlier.end_time.seconds
+    end_s = min(max(tap_s, get_last_work_s(courier)), latest_s)
     shift = price_shift(state, courier.courier_id, start_s, end_s, earlier.breaks.seconds, earlier.hourly_wage)
     _add_claim(shift, courier, tap_s)
     if (shift.end_time, shift.claim) == (earlier.end_time, earlier.claim):

@@ -49,6 +49,7 @@ pays = [
     { kind = "JOB_KIND_DELIVERY", base = 200, per_km = 100, waiting_per_minute = 30 },
 ]
 """
+OFFLINE = pb.Courier(state=pb.COURIER_STATE_OFFLINE)
 # Midnight UTC on a Wednesday in the middle of a month.
 MIDNIGHT = START + 6400 * 1_000_000
 
@@ -107,6 +108,7 @@ class Day(MarketHarness, SimulatedPositions):
         self.job_ids: list[str] = []
         self.now = MIDNIGHT
         self._down_since_us = 0
+        self._started_us = 0
         self._load()
 
         for step in steps:
@@ -141,10 +143,14 @@ class Day(MarketHarness, SimulatedPositions):
 
     def _read_positions_e7(self, numbers):
         points = []
-        for number, who in zip(numbers.tolist(), queries.courier_ids(self.market, numbers), strict=True):
+        for who in queries.courier_ids(self.market, numbers):
             fix = self.seen(who)
-            points.append((fix.latitude, fix.longitude) if fix else self.market.state.columns.last_point(number))
+            points.append((fix.latitude, fix.longitude) if fix else self._read_logged_point(who))
         return tuple(to_e7_array(np.reshape(points, (-1, 2)).T))
+
+    def _read_logged_point(self, who: str) -> LatLng:
+        position = self.market.courier_view(who).position
+        return position.latitude, position.longitude
 
     def _read_delta(self, _now_us):
         numbers = queries.online_couriers(self.market)
@@ -160,7 +166,7 @@ class Day(MarketHarness, SimulatedPositions):
             Phones(lambda who: trail.get_sightings(numbers[who]), self._read_positions_e7, self.seen)
         )
         for who, phone in self.phones.items():
-            silent_us = queries.couriers(self.market).get(who, pb.Courier()).silent_since.ToMicroseconds()
+            silent_us = queries.couriers(self.market).get(who, OFFLINE).silent_since.ToMicroseconds()
             phone.fix = None
             phone.heard_us = silent_us or self.now
 
@@ -181,14 +187,14 @@ class Day(MarketHarness, SimulatedPositions):
         phone = self.phones[who]
         if report:
             phone.unsent_reports.append(report)
-        elif phone.is_locked or not self.market.state.is_online(who):
+        elif phone.is_locked or queries.couriers(self.market).get(who, OFFLINE).state == OFFLINE.state:
             return
 
         phone.unsent_fixes.append(PositionUpdate(*phone.locate(self.now), self.now))
         if self._down_since_us or not phone.has_signal:
             return
 
-        phone.heard_us = self.now + (self.now == self.market.state.outages.resumed_us)  # just after a restart
+        phone.heard_us = self.now + (self.now == self._started_us)  # just after a restart
         phone.fix = phone.unsent_fixes[-1]
         rows = [
             (queries.courier_number(self.market, who), f.latitude, f.longitude, f.time_us // 1000)
@@ -257,6 +263,7 @@ class Day(MarketHarness, SimulatedPositions):
         self._load()
         self.take(self.market.decide_resumption(self.now, secret=b"", served_us=self._down_since_us))
         self._down_since_us = 0
+        self._started_us = self.now
         for who in self.phones:
             self._send(who)
 

@@ -546,7 +546,7 @@ async def test_open_jobs_are_paid_once_for_each_minute_and_not_for_the_outage(
 @pytest.mark.parametrize("version", ["0.9.0"])
 @every_source
 async def test_the_deferred_time_carries_over(directory: Directory, recovered: MarketHarness) -> None:
-    [span] = recovered.market.state.clocks["flo"].floor_tally.spans
+    [span] = next(clock for clock in recovered.market.snapshot().clocks if clock.courier_id == "flo").floor_spans
 
     assert span.job_id == directory.expected["job_ids"]["inside another"]
     assert (span.end_us - span.start_us, span.deferred_pay) == ((58 - 50) * 60 * SECOND, 400)

@@ -70,7 +70,7 @@ def _read_courier_out_of_contact(courier: CourierRecord, _records: Records) -> V
     family=Family.MONETISATION,
     name="Out of contact, not counted",
     unit=Unit.SECONDS,
-    formula="total idle time from the end of couriers.position_limit until the next contact or the end of the shift",
+    formula="total idle time from when a silent courier's offers stop until their next contact or the end of the shift",
     source="this project: a platform could hide unpaid waiting here by shortening the limit",
     metrics=(
         gauge(

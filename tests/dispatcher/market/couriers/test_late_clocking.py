@@ -151,7 +151,7 @@ def test_two_hours_without_a_sign_of_work_are_marked_and_not_cut(on_break, works
     assert ("No activity was" in decision.sentence, decision.HasField("contest_by_time")) == (is_marked, True)
 
 
-@pytest.mark.parametrize(("tap_h", "paid_h", "by_taps_h"), [(4, 4, 4), (13, 12, 13)])
+@pytest.mark.parametrize(("tap_h", "paid_h", "by_taps_h"), [(4, 4, 4), (13, 0.5, 13)])
 def test_a_tap_counts_after_the_market_has_ended_the_shift_but_not_after_a_correction(tap_h, paid_h, by_taps_h):
     day = Day()
     day.tap("start", 0)

@@ -81,7 +81,9 @@ def test_a_shift_ends_when_it_is_both_12_hours_old_and_inactive_for_2_hours(firs
     assert not any(event.HasField("job_released") for event in day.log)
     assert not day.is_online_at(end_s)
 
-    paid_s = (at_s if action == "pause" else end_s) - breaks_s
+    paid_s = (at_s if action == "pause" else at_s + 30 * 60) - breaks_s
+    claim = day.shift().claim
+    assert claim.end_time.seconds - claim.start_time.seconds == (0 if action == "pause" else end_s)
     assert (day.shift().gross_minor_units, day.shift().needs_check) == (paid_s, True)
     assert queries.couriers(day.market)["bo"].job_ids == ([day.job_id] if action == "PICKED_UP" else [])
     assert violations(day.log) == []

@@ -42,6 +42,7 @@ TABLES = (
     "pay_line",
     "account_entry",
     "courier_phase",
+    "uncounted_time",
     "review_opinion",
     "access",
 )
