@@ -13,6 +13,8 @@ An accumulator is a dataclass whose fields have defaults. Its methods declare th
 A measure specifies its accumulator in its declaration and reads it with ``reading[Nudges].sent``. Handlers run after
 the event has been applied to the shared records, but before a job that has just ended is removed from them. An
 accumulator that stores person IDs must implement ``rename(person_id, pseudonym)`` to support erasure.
+
+To describe completed jobs, handle ``COMPLETION_COUNTED`` rather than ``job_completed``, because it follows corrections.
 """
 
 from bisect import bisect_left
@@ -30,7 +32,7 @@ Handler = Callable[..., Iterator[None] | None]
 
 # All accumulators, keyed by the name used in snapshots.
 ACCUMULATORS: dict[str, type[Any]] = {}
-# The names of occasions: timed triggers, such as the end of a week. They are handled like events, but not logged.
+# The names of occasions: triggers such as the end of a week. They are handled like events, but not logged.
 OCCASIONS: set[str] = set()
 _KINDS: dict[Handler, tuple[str, ...]] = {}
 STATE_HANDLERS: set[Handler] = set()
@@ -53,7 +55,7 @@ def on[AnyHandler: Handler](*kinds: str, keeps_state: bool = False) -> Callable[
 
 
 def declare_occasion(name: str) -> str:
-    """Declare a timed trigger that accumulators can handle like an event, and return its name for ``@on``."""
+    """Declare a trigger that accumulators can handle like an event, and return its name for ``@on``."""
     OCCASIONS.add(name)
     return name
 
@@ -116,15 +118,16 @@ class Histogram:
         self.counts = self.counts or [0] * (len(self.edges) + 1)
         self.examples = self.examples or [None] * (len(self.edges) + 1)
 
-    def add(self, value: float, decision_id: str = "") -> None:
+    def add(self, value: float, decision_id: str = "", sign: int = 1) -> None:
+        """Add a value, or remove one that was added if ``sign`` is -1."""
         bucket = bisect_left(self.edges, value)
-        self.counts[bucket] += 1
-        self.total += value
+        self.counts[bucket] += sign
+        self.total += sign * value
         if decision_id:
             self.examples[bucket] = (decision_id, value)
 
         mantissa, exponent = frexp(value)
-        self.rounded[ldexp(round(mantissa * 2**SIGNIFICANT_BITS), exponent - SIGNIFICANT_BITS)] += 1
+        self.rounded[ldexp(round(mantissa * 2**SIGNIFICANT_BITS), exponent - SIGNIFICANT_BITS)] += sign
 
     @property
     def count(self) -> int:

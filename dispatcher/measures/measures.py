@@ -22,13 +22,15 @@ from dispatcher.core.times import event_time_us
 from dispatcher.measures.accumulators import ACCUMULATORS, STATE_HANDLERS, WEEK_ENDED, StoresPeople, iter_handlers
 from dispatcher.measures.recording import calendar, legs
 from dispatcher.measures.recording.handlers import RECORDING
+from dispatcher.measures.recording.outcomes import FOLLOW_UPS
 from dispatcher.measures.records.paced_time import PacedTime
+from dispatcher.measures.records.past import OCCASION_BY_STATE
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.window import Window
 from gig.v1 import pb
 
 # Bump this when the counting logic of a record or accumulator changes but its fields do not.
-VERSION = 8
+VERSION = 9
 # The log can contain NaN and infinite values.
 CONFIG = ConfigDict(ser_json_inf_nan="constants")
 # The number of steps in a slice. A step handles one courier, job or reminder, and takes up to about 30 µs.
@@ -67,8 +69,9 @@ def _describe_type(annotation: Any) -> Any:
 class Measures:
     """A market's records and accumulators. Index by class to get an accumulator's state, as in ``measures[Nudges]``.
 
-    Each event is applied in constant time. Memory use grows with the number of live jobs and of couriers active in the
-    last five weeks, plus one integer per entry in ``Records.milestones``.
+    Each event is applied in constant time, except that a revision of an ended job searches the records. Memory use
+    grows with the number of live jobs and of couriers active in the last five weeks, plus one integer per entry in
+    ``Records.milestones``. ``Records.past`` has a fixed limit.
 
     Attributes:
         sequence: The sequence number of the last event passed to ``apply``, which may still be in the backlog.
@@ -82,7 +85,7 @@ class Measures:
         Args:
             parts: The records and accumulators to resume from, by name.
             window: A fixed period for all measures to cover. Memory use then also grows with every courier, and with
-                jobs outside the window. By default, each measure covers its own period, as on a live server.
+                every job. By default, each measure covers its own period, as on a live server.
                 If the log may end before the window's jobs do, wrap the measures in ``WindowMeasures``.
         """
         if not parts:
@@ -172,10 +175,17 @@ class Measures:
         body = getattr(event, kind, None)
         if kind in RECORDING:
             RECORDING[kind](body, records)
+        if kind in FOLLOW_UPS:
+            FOLLOW_UPS[kind](body, records)
 
         for handle in self._handlers.get(kind, ()):
             if records.is_in_window or (handle.__func__ in STATE_HANDLERS and not records.is_after_window):
                 handle(body, records)
+
+        while records.past.counts:
+            count = records.past.counts.pop(0)
+            for handle in self._handlers.get(OCCASION_BY_STATE[count.job.state], ()):
+                handle(count, records)
 
         while records.ended:
             records.jobs.pop(records.ended.pop(), None)

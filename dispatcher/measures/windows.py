@@ -16,6 +16,7 @@ from dispatcher.measures.measures import Measures
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.accruals import NET_FARE, NOTHING
 from dispatcher.measures.records.couriers import NO_WORK, CourierRecord, TimeSpent
+from dispatcher.measures.records.past import TimeChange
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.window import WHOLE_LOG
 from gig.v1 import pb
@@ -35,6 +36,8 @@ class WindowMeasures:
         self._window = measures.records.window
         self._running = Measures({"records": Records()}, window=WHOLE_LOG)
         self._at_start: RunningTotals | None = None
+        # The running totals ignore late reports, which can concern time before the window and arrive after it.
+        self._time_changes: list[TimeChange] = []
 
     @property
     def sequence(self) -> int:
@@ -44,6 +47,10 @@ class WindowMeasures:
     def apply(self, event: pb.Event) -> None:
         """Apply the next event from the log. Raise ValueError if its time is out of range."""
         self._by_job.apply(event)
+        if event.HasField("lost_job_completed"):
+            changes = self._by_job.records.past.time_changes
+            self._time_changes += [item for item in changes if self._window.overlap_us(item.from_us, item.from_us + 1)]
+            return
 
         now_us = event_time_us(event.time)
         if self._window == WHOLE_LOG or now_us > self._window.end_us:
@@ -64,6 +71,7 @@ class WindowMeasures:
             return Reading(self._by_job)
 
         at_end = self._read_totals(min(self._window.end_us, records.now_us))
+        at_end.add_time(self._time_changes, records)
         return Reading(self._by_job.with_records(_count_by_clock(records, self._at_start, at_end)))
 
     def _read_totals(self, at_us: int) -> RunningTotals:
@@ -118,6 +126,14 @@ class RunningTotals:
         }
         money = _subtract(records.money.sum_with_accruals(), records.money.earlier)
         return cls(couriers=couriers, money=money, metres=records.work.metres.copy())
+
+    def add_time(self, changes: list[TimeChange], records: Records) -> None:
+        """Add what late reports have changed in the couriers' time."""
+        ids = {courier.number: courier_id for courier_id, courier in records.couriers.items()}
+        for change in changes:
+            courier_id = ids[change.courier_number]
+            totals = self.couriers.get(courier_id, CourierTotals())
+            self.couriers[courier_id] = replace(totals, time=TimeSpent.add_up([totals.time, change.time]))
 
 
 def _count_by_clock(records: Records, start: RunningTotals, end: RunningTotals) -> Records:

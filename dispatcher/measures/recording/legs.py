@@ -43,6 +43,8 @@ def count_leg(event: pb.Event, kind: str, records: Records) -> None:
     records.work.metres[EN_ROUTE] += metres - loaded_metres
     records.work.metres[ON_JOB] += loaded_metres
     courier.metres += metres
+    if loaded_metres and (job := records.jobs.get(getattr(body, "job_id", ""))):
+        job.loaded_metres += loaded_metres
 
 
 def _estimate_metres(event: pb.Event, kind: str, courier: CourierRecord, records: Records) -> int:

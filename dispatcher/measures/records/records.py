@@ -12,6 +12,7 @@ from dispatcher.core.times import LATEST_US
 from dispatcher.measures.records.couriers import STATES, Corrections, CourierRecord
 from dispatcher.measures.records.distance_tracker import DistanceTracker
 from dispatcher.measures.records.jobs import LiveJob, MoneyTotals, Offers
+from dispatcher.measures.records.past import Past
 from dispatcher.measures.records.policy_parameters import PolicyParameters
 from dispatcher.measures.records.price_history import PriceHistory, Prices
 from dispatcher.measures.records.window import WHOLE_LOG, Window
@@ -89,6 +90,7 @@ class Records:
         opened_us: The time of the first event.
         next_due_us: When the week ends, a rate starts or the next reminder is due, whichever comes first.
         next_rate_us: When the next rate of a shift's pay floor takes effect.
+        jobs_ended: The number of endings as they were logged, by state. See ``count_outcomes`` for the jobs.
         ended: The IDs of the jobs ended by the current event. Their records are deleted once it has been handled.
         couriers: The records of couriers who have been online in the last five weeks.
         online: Maps each online courier's ID to the start of their shift.
@@ -118,6 +120,7 @@ class Records:
     jobs_placed: Counter[str] = field(default_factory=Counter)
     jobs_ended: Counter[str] = field(default_factory=Counter)
     ended: list[str] = field(default_factory=list)
+    past: Past = field(default_factory=Past)
     couriers: dict[str, CourierRecord] = field(default_factory=dict)
     online: dict[str, int] = field(default_factory=dict)
     work: WorkTime = field(default_factory=WorkTime)
@@ -153,7 +156,15 @@ class Records:
 
     def count_jobs_by_state(self) -> Counter[str]:
         """Return job counts by state, covering both live jobs and all the jobs in the window that have ended."""
-        return Counter(job.state for job in self.jobs.values()) + self.jobs_ended
+        return Counter(job.state for job in self.jobs.values()) + self.count_outcomes()
+
+    def count_outcomes(self) -> Counter[str]:
+        """Return the number of the window's ended jobs, by the state in their latest record."""
+        return self.jobs_ended + self.past.revised_ends
+
+    def find_courier(self, number: int) -> CourierRecord | None:
+        """Search for the courier with a number, and return None if they have been forgotten."""
+        return next((courier for courier in self.couriers.values() if courier.number == number), None)
 
     def count_couriers_by_state(self) -> Counter[str]:
         return Counter([STATES[self.couriers[courier_id].phase] for courier_id in self.online])

@@ -71,7 +71,7 @@ def data_volume(reading: Reading) -> Value:
 
     Includes location updates that have since expired or been erased.
     """
-    completed_jobs = reading.records.jobs_ended["completed"]
+    completed_jobs = reading.records.count_outcomes()["completed"]
     return {
         "points a job": ratio(reading[DataVolume].positions, completed_jobs),
         "events a job": ratio(reading.records.sequence - reading.records.events_outside, completed_jobs),

@@ -6,6 +6,7 @@ from dispatcher.core.times import SECOND
 from dispatcher.measures.accumulators import Histogram, on, ratio
 from dispatcher.measures.declaration import Family, Samples, Value, counter, histogram, measure, to_samples
 from dispatcher.measures.reading import Reading
+from dispatcher.measures.records.past import COMPLETION_COUNTED, JobCount
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
 from gig.v1 import pb
@@ -28,16 +29,16 @@ class TimeErrors:
     late_s: float = 0.0
     exact: int = 0
 
-    def add(self, expected_us: int, actual_us: int, offer_id: str) -> None:
-        """Record a stop's ETA error. Does nothing if ``expected_us`` is 0, meaning that the client had no ETA."""
+    def add(self, expected_us: int, actual_us: int, offer_id: str, sign: int = 1) -> None:
+        """Add a stop's ETA error, or remove it if ``sign`` is -1. ``expected_us`` is 0 if the client had no ETA."""
         if not expected_us:
             return
 
         late_s = (actual_us - expected_us) / SECOND
-        self.absolute.add(abs(late_s), offer_id)
-        self.late_s += late_s
+        self.absolute.add(abs(late_s), offer_id, sign)
+        self.late_s += sign * late_s
         if abs(late_s) <= EXACT_S:
-            self.exact += 1
+            self.exact += sign
 
     @property
     def mean_absolute_s(self) -> float | None:
@@ -64,10 +65,11 @@ class ExpectedTimes:
         job = records.jobs[body.job_id]
         self.pickup.add(job.expected_pickup_us, job.picked_up_us, job.offer_id)
 
-    @on("job_completed")
-    def add_dropoff(self, body: pb.JobCompleted, records: Records) -> None:
-        job = records.jobs[body.job_id]
-        self.dropoff.add(job.expected_dropoff_us, job.ended_us, job.offer_id)
+    @on(COMPLETION_COUNTED)
+    def add_dropoff(self, count: JobCount, records: Records) -> None:
+        job = count.job
+        if not (count.is_revision and records.is_weekly):  # a server exports the histogram
+            self.dropoff.add(job.expected_dropoff_us, job.ended_us, job.offer_id, count.sign)
 
     def by_stop(self) -> dict[str, TimeErrors]:
         return {"pickup": self.pickup, "dropoff": self.dropoff}
@@ -128,17 +130,17 @@ class Promises:
     missed: int = 0
     probabilities: float = 0.0
 
-    @on("job_completed")
-    def add(self, body: pb.JobCompleted, records: Records) -> None:
-        job = records.jobs[body.job_id]
-        if not job.promise_us:
+    @on(COMPLETION_COUNTED)
+    def add(self, count: JobCount, records: Records) -> None:
+        job = count.job
+        if not job.promise_us or (count.is_revision and records.is_weekly):  # a server exports the counters
             return
 
         if job.ended_us <= job.promise_us:
-            self.kept += 1
+            self.kept += count.sign
         else:
-            self.missed += 1
-        self.probabilities += job.promise_probability
+            self.missed += count.sign
+        self.probabilities += count.sign * job.promise_probability
 
 
 @measure(

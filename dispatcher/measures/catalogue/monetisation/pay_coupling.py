@@ -6,13 +6,13 @@ from dispatcher.core.times import SECOND
 from dispatcher.measures.accumulators import on
 from dispatcher.measures.declaration import Family, Value, measure
 from dispatcher.measures.reading import Reading
-from dispatcher.measures.records.jobs import JOB_KINDS, LiveJob
+from dispatcher.measures.records.jobs import JOB_KINDS
+from dispatcher.measures.records.past import COMPLETION_COUNTED, EndedJob, JobCount
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit
-from gig.v1 import pb
 
 
-def _compute_trip_length(job: LiveJob) -> tuple[float, float] | None:
+def _compute_trip_length(job: EndedJob) -> tuple[float, float] | None:
     """Return a completed trip's length as (kilometres, minutes), or None if either is zero."""
     km = job.metres / 1000
     minutes = (job.ended_us - job.picked_up_us) / (60 * SECOND)
@@ -29,18 +29,19 @@ class Moments:
 
     sums: list[float] = field(default_factory=lambda: [0.0] * 10)
 
-    def add(self, minutes: float, km: float, pay: int) -> None:
+    def add(self, minutes: float, km: float, pay: int, sign: int = 1) -> None:
+        """Add a job, or remove one that was added if ``sign`` is -1."""
         sums = self.sums
-        sums[0] += 1
-        sums[1] += minutes
-        sums[2] += km
-        sums[3] += pay
-        sums[4] += minutes * minutes
-        sums[5] += minutes * km
-        sums[6] += minutes * pay
-        sums[7] += km * km
-        sums[8] += km * pay
-        sums[9] += pay * pay
+        sums[0] += sign
+        sums[1] += sign * minutes
+        sums[2] += sign * km
+        sums[3] += sign * pay
+        sums[4] += sign * minutes * minutes
+        sums[5] += sign * minutes * km
+        sums[6] += sign * minutes * pay
+        sums[7] += sign * km * km
+        sums[8] += sign * km * pay
+        sums[9] += sign * pay * pay
 
     def compute_r_squared(self) -> float | None:
         """Return the least-squares R², or None if there are fewer than four jobs or pay or trip length is constant."""
@@ -77,11 +78,11 @@ class PayAndWork:
 
     kinds: dict[str, Moments] = field(default_factory=dict)
 
-    @on("job_completed")
-    def add(self, body: pb.JobCompleted, records: Records) -> None:
-        job = records.jobs[body.job_id]
+    @on(COMPLETION_COUNTED)
+    def add(self, count: JobCount, _records: Records) -> None:
+        job = count.job
         length = _compute_trip_length(job)
-        if length is None or records.couriers[body.courier_id].is_hourly:
+        if length is None or job.hourly_wage:
             return
 
         kind = JOB_KINDS[job.kind]
@@ -89,7 +90,7 @@ class PayAndWork:
             self.kinds[kind] = Moments()
 
         km, minutes = length
-        self.kinds[kind].add(minutes, km, job.base_pay)
+        self.kinds[kind].add(minutes, km, job.base_pay, count.sign)
 
     def compute_r_squared(self) -> dict[str, float]:
         values = {kind: moments.compute_r_squared() for kind, moments in self.kinds.items()}

@@ -6,6 +6,7 @@ from dispatcher.core.times import HOUR_US
 from dispatcher.measures.accumulators import MIN_GROUP, on
 from dispatcher.measures.declaration import Family, Samples, Value, gauge, measure, to_currency_samples
 from dispatcher.measures.reading import Reading
+from dispatcher.measures.records.past import CANCELLATION_COUNTED, COMPLETION_COUNTED, JobCount
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit
 from gig.v1 import pb
@@ -55,11 +56,9 @@ class Areas:
         job = records.jobs[body.job.job_id]
         self[job.area].placed += 1
 
-    @on("job_cancelled")
-    def add_cancelled(self, body: pb.JobCancelled, records: Records) -> None:
-        job = records.jobs[body.job_id]
-        if job.state != "quoted":
-            self[job.area].cancelled += 1
+    @on(CANCELLATION_COUNTED)
+    def add_cancelled(self, count: JobCount, _records: Records) -> None:
+        self[count.job.area].cancelled += count.sign
 
     @on("job_picked_up")
     def add_wait(self, body: pb.JobPickedUp, records: Records) -> None:
@@ -71,19 +70,18 @@ class Areas:
         if len(area.couriers) < MIN_GROUP and body.courier_id not in area.couriers:
             area.couriers.append(body.courier_id)
 
-    @on("job_completed")
-    def add_pay(self, body: pb.JobCompleted, records: Records) -> None:
-        job = records.jobs[body.job_id]
-        self.ended[body.job_id] = job.area
+    @on(COMPLETION_COUNTED)
+    def add_pay(self, count: JobCount, _records: Records) -> None:
+        job = count.job
+        self.ended[count.job_id] = job.area
         if len(self.ended) > MAX_ENDED_JOBS:
             oldest_job_id = next(iter(self.ended))
             del self.ended[oldest_job_id]
 
-        engaged_us = job.to_pickup_us + job.at_pickup_us + job.on_job_us
-        wages = records.couriers[body.courier_id].hourly_wage * engaged_us // HOUR_US
+        wages = job.hourly_wage * job.engaged_us // HOUR_US
         area = self[job.area]
-        area.earned += job.pay + wages
-        area.engaged_us += engaged_us
+        area.earned += count.sign * (job.pay + wages)
+        area.engaged_us += count.sign * job.engaged_us
 
     @on("rating_hidden")
     def keep_area(self, body: pb.RatingHidden, _records: Records) -> None:

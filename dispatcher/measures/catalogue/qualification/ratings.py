@@ -99,7 +99,7 @@ def ratings_given(reading: Reading) -> Value:
 
     Rating is unpaid work.
     """
-    completed_jobs = reading.records.jobs_ended["completed"]
+    completed_jobs = reading.records.count_outcomes()["completed"]
 
     values: dict[str, float | None] = {}
     for side in SIDES:
