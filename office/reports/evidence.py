@@ -29,7 +29,7 @@ from dispatcher.measures.catalogue.automation.meaningful_reviews import Meaningf
 from dispatcher.measures.catalogue.governmentality.lockouts import Lockouts
 from dispatcher.measures.catalogue.governmentality.nudges import Nudges
 from dispatcher.measures.catalogue.governmentality.standing import Standing
-from dispatcher.measures.records.couriers import CourierRecord, Totals
+from dispatcher.measures.records.couriers import CourierRecord, TimeSpent, Totals
 from dispatcher.measures.records.jobs import Payment
 from dispatcher.measures.records.work_time import LONG_SHIFTS_H
 from dispatcher.policy.defaults import fill_in
@@ -515,6 +515,8 @@ class Collector:
                 self._is_hourly[profile.person_id] = (
                     profile.hourly_wage > 0 if profile.HasField("hourly_wage") else None
                 )
+            case "lost_job_completed" if event.lost_job_completed.courier_id in couriers:
+                self._date_late_time(couriers[event.lost_job_completed.courier_id])
             case "offer_made":
                 tallies.update(_compare_with_alternative(event.offer_made.offer.reason, self._stretches[-1].policy))
             case "job_rated" if event.job_rated.rating.rated_id in couriers:
@@ -532,6 +534,16 @@ class Collector:
                 self._contests.add_decided(event.review_decided, self._records)
                 review = event.review_decided.review
                 self._tally_for(review.subject_id, _sum_outcome(review, self._records.now_us))
+
+    def _date_late_time(self, tracked: _TrackedCourier) -> None:
+        """Keep the time that a late report has just revised out of today, and out of the period if it is earlier."""
+        zone = self._records.policy.zone
+        for change in self._records.past.time_changes if self._in_period else ():
+            day = to_local_day(change.from_us, zone)
+            if day < (self.request.since or date.min):
+                tracked.counted.update(_sum_time(change.time))
+            elif day < self._day:
+                tracked.today_us -= change.time.online_us
 
     def _tally_for(self, person_id: str, sums: Mapping[str, int]) -> None:
         self._tallies.update(sums)
@@ -580,12 +592,18 @@ def _subtract(before: Counter[str], after: Counter[str]) -> dict[str, int]:
 
 def _sum_work(courier: CourierRecord) -> Counter[str]:
     """Return a record's totals, in microseconds, minor units or counts. ``earned`` excludes tips."""
-    totals = courier.totals()
-    sums = Counter(online_us=totals.online_us, engaged_us=totals.engaged_us, earned=totals.earned)
+    sums = _sum_time(courier.time)
+    sums.update(online_us=courier.corrected_us, earned=courier.earned)
     sums.update(offers=courier.offers_made, jobs=courier.jobs_done, corrected_us=courier.corrected_us)
 
     sums.update({f"pay/{line}": amount for line, amount in courier.pay.items()})
-    sums.update({f"unpaid_us/{cause}": round(seconds * SECOND) for cause, seconds in courier.time.unpaid_s().items()})
+    return sums
+
+
+def _sum_time(time: TimeSpent) -> Counter[str]:
+    online_us, engaged_us = time.sum_time()
+    sums = Counter(online_us=online_us, engaged_us=engaged_us)
+    sums.update({f"unpaid_us/{cause}": round(seconds * SECOND) for cause, seconds in time.unpaid_s().items()})
     return sums
 
 
