@@ -62,6 +62,7 @@ JOBS = Table(
         _job(
             "trip_source", "trip_source", "On roads, what measured the trip: router, table, straight_line or off_map."
         ),
+        _job("outcome", "outcome", "After the pickup: delivered, returned, failed, or taken_back if it was reversed."),
     ),
 )
 
@@ -246,14 +247,14 @@ SHIFTS = Table(
 
 PHASES = Table(
     "phases",
-    "A period of a shift in which the courier did one thing.",
+    "A period of a shift in which the courier did one thing, as corrected by accepted late reports.",
     "start_time",
     pb.Courier,
     (
         MARKET_ID,
         _COURIER,
         Column("shift", Type.INTEGER, "The shift (`shifts.shift`)."),
-        Column("sequence", Type.INTEGER, "Number of the event that began the phase."),
+        Column("sequence", Type.INTEGER, "Number of the event that began the phase. Corrected phases can share one."),
         Column("phase", Type.TEXT, f"{', '.join(PHASES_OF_SHIFT[:-1])} or {PHASES_OF_SHIFT[-1]}."),
         Column("start_time", Type.TIME, "Start of the phase."),
         Column("end_time", Type.TIME, "End of the phase. Empty for the current phase."),

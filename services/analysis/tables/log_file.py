@@ -16,6 +16,7 @@ from dispatcher.log.files import read_log, replay_error
 from dispatcher.market import Market, queries
 from gig.v1 import pb
 from services.analysis.tables.files import Choice, Output, Report, TableFiles, output_folder
+from services.analysis.tables.late_work import PhaseChange
 from services.analysis.tables.rows import EVENT_TABLES, RECORD_TABLES, EventRows, RecordRows
 from services.runtime.process import rare_collections
 from services.runtime.process_pool import ProcessPool
@@ -37,6 +38,8 @@ class TableReplay:
         self._market = Market.new()
         # Job records by ID. Finished jobs are serialised to save memory.
         self._jobs: dict[str, pb.Job | bytes] = {}
+        # Written last, because the jobs' final records can revise them.
+        self._phase_changes: list[PhaseChange] = []
 
     def add(self, event: pb.Event) -> None:
         """Apply an event, raising DamagedLog if it is corrupt."""
@@ -57,18 +60,26 @@ class TableReplay:
         if kind in _WITH_ACTIVITY:
             at_us = occurred_us(body, market.time_us) if kind in STEPS else market.time_us
             for courier_id, phase in get_phases(market, get_event_courier_ids(event, jobs)):
-                self._rows.change_phase(courier_id, phase, sequence, at_us)
+                self._phase_changes.append(PhaseChange(courier_id, phase, sequence, at_us))
 
     def finish(self) -> dict[str, int]:
         """Write the remaining rows, close the files and return each table's row count."""
         with self._files:
-            market_jobs = queries.jobs(self._market)
-            for job_id, record in self._jobs.items():
-                if not isinstance(record, bytes):
-                    record = market_jobs.get(job_id, record).SerializeToString()
+            for record in self._iter_job_records():
                 self._rows.add_job(record)
+            if self._rows.late_work.has_jobs:
+                for record in self._iter_job_records():
+                    self._rows.late_work.add_other_job(record)
+
+            for change in self._phase_changes:
+                self._rows.change_phase(change)
             self._rows.finish()
         return self._files.counts()
+
+    def _iter_job_records(self) -> Iterator[bytes]:
+        market_jobs = queries.jobs(self._market)
+        for job_id, record in self._jobs.items():
+            yield record if isinstance(record, bytes) else market_jobs.get(job_id, record).SerializeToString()
 
     def _find_jobs(self, event: pb.Event) -> list[pb.Job]:
         market_jobs = queries.jobs(self._market)

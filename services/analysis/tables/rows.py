@@ -34,6 +34,7 @@ from services.analysis.tables.catalogue import (
 from services.analysis.tables.columns import get_enum_words
 from services.analysis.tables.decoding import EventPostings
 from services.analysis.tables.files import TableFiles
+from services.analysis.tables.late_work import OFFLINE, LateWork, PhaseChange
 
 # --- Rows derived from events
 
@@ -162,7 +163,6 @@ _HANDLERS: dict[str, Callable[[EventRows, pb.Event, Any], None]] = {
 # --- Job and shift rows
 
 RECORD_TABLES = (JOBS, STOPS, SHIFTS, PHASES)
-OFFLINE = 0
 
 
 @dataclass(slots=True, kw_only=True)
@@ -178,27 +178,30 @@ class Shift:
 
 
 class RecordRows:
-    """A writer for job, stop, shift and phase rows. Call ``finish`` after the last change."""
+    """A writer for job, stop, shift and phase rows. Add all jobs, then the phase changes, and call ``finish``.
+
+    Attributes:
+        late_work: If it has any jobs once all are added, pass every job record to it again before the phase changes.
+    """
 
     def __init__(self, files: TableFiles) -> None:
         self._jobs = files.new_record_batch(decoding.decode_jobs)
         self._phase_rows = files.new_row_batch(PHASES)
         self._shift_rows = files.new_row_batch(SHIFTS)
         self._shifts: dict[str, Shift] = {}
+        self.late_work = LateWork()
 
     def add_job(self, record: bytes) -> None:
         """Add a job and its stops. ``record`` is the job's final state, serialised."""
         self._jobs.add(record)
+        self.late_work.add_job(record)
 
-    def change_phase(self, courier_id: str, phase: int, sequence: int, at_us: int) -> None:
-        """Record a courier's phase after an event. Each courier's events must be recorded in order.
+    def change_phase(self, logged: PhaseChange) -> None:
+        """Record a courier's phase after an event, in the order of their events. An unchanged phase is ignored."""
+        for change in self.late_work.revise(logged):
+            self._start_phase(*change)
 
-        Args:
-            courier_id: The courier.
-            phase: OFFLINE, or a 1-based index into PHASES_OF_SHIFT. An unchanged phase is ignored.
-            sequence: The event's sequence number.
-            at_us: When the phase started, in Unix microseconds.
-        """
+    def _start_phase(self, courier_id: str, phase: int, sequence: int, at_us: int) -> None:
         shift = self._shifts.get(courier_id)
         current_phase = OFFLINE if shift is None else shift.phase
         if phase == current_phase:
@@ -219,6 +222,8 @@ class RecordRows:
 
     def finish(self) -> None:
         """Add rows for the shifts that are still in progress."""
+        for change in self.late_work.finish():
+            self._start_phase(*change)
         for courier_id, shift in self._shifts.items():
             self._end_phase(courier_id, shift, None)
             self._end_shift(courier_id, shift, None)

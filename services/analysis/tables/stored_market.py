@@ -12,6 +12,7 @@ from dispatcher.log.connecting import Connector
 from dispatcher.log.sql import query, transaction
 from dispatcher.log.store import LogReader
 from services.analysis.tables.files import Choice, Output, Report, TableFiles, output_folder
+from services.analysis.tables.late_work import PhaseChange
 from services.analysis.tables.rows import EVENT_TABLES, RECORD_TABLES, EventRows, RecordRows
 from services.runtime.process import rare_collections
 from services.runtime.process_pool import ProcessPool
@@ -67,8 +68,11 @@ async def _read_records(url: str, snapshot: str, output: Output) -> dict[str, in
                 await connection.execute(f"SET TRANSACTION SNAPSHOT '{snapshot}'")
                 async for row in connection.cursor(query("job_records"), output.market_id, prefetch=PREFETCH):
                     rows.add_job(row["body"])
+                if rows.late_work.has_jobs:
+                    async for row in connection.cursor(query("job_records"), output.market_id, prefetch=PREFETCH):
+                        rows.late_work.add_other_job(row["body"])
                 async for row in connection.cursor(query("phase_changes"), output.market_id, prefetch=PREFETCH):
-                    rows.change_phase(row["courier_id"], row["phase"], row["sequence"], row["micros"])
+                    rows.change_phase(PhaseChange(row["courier_id"], row["phase"], row["sequence"], row["micros"]))
             rows.finish()
 
         return files.counts()
