@@ -2,14 +2,16 @@
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from functools import cached_property
 from itertools import islice
 from pathlib import Path
 from typing import Any
 
 import pyarrow as pa
 
+from dispatcher.core.events import get_changed_past_job
 from dispatcher.core.times import SECOND, duration_us, event_occurred_us, set_time
-from dispatcher.measures.records.jobs import JOB_KINDS
+from dispatcher.measures.records.jobs import JOB_KINDS, get_counted_state
 from dispatcher.pricing.prices import add_waiting
 from gig.v1 import pb
 from load_tests.traces.columns import BATCH_ROWS
@@ -35,7 +37,8 @@ class EventLogFormat(Format):
     mapping = """\
 Each placed job is a request, with its windows, stays and load.
 Its recorded_ columns contain the times, the fare and pay including waiting, the tip, and the
-last courier. Its stops between pickup and drop-off have their results. Quotes that were never accepted are skipped.
+last courier, after any corrections and late reports. Its stops between pickup and drop-off have their results.
+Quotes that were never accepted are skipped.
 Each period online is a shift; a shift without an end in the log ends with the log. Each offer has its outcome, its pay,
 and how long the courier had been free. Quotes, ratings, contests and reviews are actions, without their free text."""
 
@@ -68,7 +71,7 @@ and how long the courier had been free. Quotes, ratings, contests and reviews ar
         )
 
 
-@dataclass(slots=True)
+@dataclass
 class _LogReader:
     """Tracks live jobs, jobs that are ready for the next batch, and couriers while a log is being read."""
 
@@ -78,6 +81,8 @@ class _LogReader:
     live: dict[str, pb.Job] = field(default_factory=dict)
     ready: dict[str, pb.Job] = field(default_factory=dict)
     quoted: set[str] = field(default_factory=set)
+    # Ended jobs that are kept out of the batches, because later events change them.
+    unsettled: dict[str, pb.Job] = field(default_factory=dict)
     couriers: LoggedCouriers = field(default_factory=LoggedCouriers)
     actions: LoggedActions = field(default_factory=LoggedActions)
     stop_tables: list[pa.Table] = field(default_factory=list)
@@ -134,6 +139,8 @@ class _LogReader:
             "job_picked_up": self._on_job_picked_up,
             "stop_reported": self._on_stop_reported,
             "tip_added": self._on_tip_added,
+            "job_corrected": self._on_job_revised,
+            "lost_job_completed": self._on_job_revised,
             "offer_made": lambda body: self.couriers.make_offer(body.offer, self.now_us),
             "offer_answered": self._on_offer_answered,
             "courier_online": self._on_courier_online,
@@ -160,15 +167,29 @@ class _LogReader:
             if count % 10_000 == 0:
                 self.report(None)
             if len(self.ready) >= BATCH_ROWS:
-                yield self._flush_batch()
+                self._keep_unsettled_jobs(event.sequence)
+                if self.ready:
+                    yield self._flush_batch()
 
-        self.ready |= self.live
+        self.ready |= self.unsettled | self.live
         self.live.clear()
         self.couriers.end_all(self.now_us)
         self.tally.rows += len(self.quoted)
         self.tally.drop("a quote that was never accepted", len(self.quoted))
         if self.ready:
             yield self._flush_batch()
+
+    def _keep_unsettled_jobs(self, sequence: int) -> None:
+        """Leave only the jobs in ``ready`` that no event after ``sequence`` changes."""
+        ended = self.unsettled | self.ready
+        self.unsettled = {job_id: job for job_id, job in ended.items() if self._last_changes.get(job_id, 0) > sequence}
+        self.ready = {job_id: job for job_id, job in ended.items() if job_id not in self.unsettled}
+
+    @cached_property
+    def _last_changes(self) -> dict[str, int]:
+        """The sequence number of the last change to each ended job. Only a log of several batches is read for it."""
+        jobs = ((get_changed_past_job(event) or event.job_queued.job, event.sequence) for event in self._read_events())
+        return {job.job_id: sequence for job, sequence in jobs}
 
     def _read_events(self) -> Iterator[pb.Event]:
         # Imported here because it loads the whole market, which other formats do not need.
@@ -198,12 +219,12 @@ class _LogReader:
         self.tally.rows += 1
 
     def _on_job_queued(self, body: pb.JobQueued) -> None:
-        """Reopen an expired job that has been requeued. If its row was already written, the job gets a second row."""
+        """Reopen an expired job that has been requeued."""
         if not body.HasField("job"):
             return
 
-        if self.ready.pop(body.job_id, None) is None:
-            self.tally.rows += 1
+        self.ready.pop(body.job_id, None)
+        self.unsettled.pop(body.job_id, None)
         self.live[body.job_id] = body.job
 
     def _on_job_released(self, body: pb.JobReleased) -> None:
@@ -226,9 +247,12 @@ class _LogReader:
         add_waiting(job, body)
 
     def _on_stop_changed(self, body: pb.StopChanged) -> None:
-        stops = self.live[body.job.job_id].stops
-        del stops[:]
-        stops.extend(body.job.stops)
+        job = self.live[body.job.job_id]
+        del job.stops[:]
+        job.stops.extend(body.job.stops)
+        job.fare.CopyFrom(body.job.fare)
+        job.pay.CopyFrom(body.job.pay)
+        job.trip_distance_metres = body.job.trip_distance_metres
 
     def _on_stop_reported(self, body: pb.StopReported) -> None:
         add_waiting(self.live[body.job_id], body)
@@ -257,10 +281,20 @@ class _LogReader:
             self.ready[job_id] = job
 
     def _on_tip_added(self, body: pb.TipAdded) -> None:
-        """Add a tip. Tips for jobs in earlier batches are lost."""
-        job = self.ready.get(body.job.job_id) or self.live.get(body.job.job_id)
+        job_id = body.job.job_id
+        job = self._get_ended_job(job_id) or self.live.get(job_id)
         if job is not None:
             job.money.CopyFrom(body.job.money)
+
+    def _on_job_revised(self, body: pb.JobCorrected | pb.LostJobCompleted) -> None:
+        """Replace an ended job with its new record."""
+        job = self._get_ended_job(body.job.job_id)
+        if job is not None:
+            job.CopyFrom(body.job)
+            job.end_reason = get_counted_state(job)
+
+    def _get_ended_job(self, job_id: str) -> pb.Job | None:
+        return self.ready.get(job_id) or self.unsettled.get(job_id)
 
     def _on_offer_answered(self, body: pb.OfferAnswered) -> None:
         accepted = body.outcome == pb.OFFER_OUTCOME_ACCEPTED
