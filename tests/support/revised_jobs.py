@@ -78,6 +78,11 @@ class History(PhoneBench):
         self.report("COMPLETED", start_us + 900 * SECOND)
         self.desk("accept_report")
 
+    def lose_contact(self, stop_us: int) -> None:
+        """Log that Bo's idle time stopped counting at an earlier time."""
+        stopped = pb.IdleTimeStopped(courier_id="bo", last_heard_time=timestamp(stop_us), stop_time=timestamp(stop_us))
+        self.take([pb.Event(sequence=self.market.sequence + 1, time=timestamp(self.now), idle_time_stopped=stopped)])
+
     def expire(self, job_id: str = "job") -> None:
         while self.state(job_id) != "EXPIRED":
             self.wait(300)

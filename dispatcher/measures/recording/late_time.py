@@ -2,16 +2,18 @@
 
 Time that was counted stays online, as it does on the courier's statement: what the job no longer covers goes to their
 other jobs, or to waiting. Time that was not counted, because the shift had ended, is added if timed reports cover it.
+As always, waiting does not count in a contact gap or an outage.
 """
 
 from collections.abc import Iterator, Sequence
 from itertools import accumulate, pairwise
 from typing import NamedTuple
 
+from dispatcher.core.intervals import Interval
 from dispatcher.core.times import HOUR_US, LATEST_US, timestamp_us
 from dispatcher.measures.recording.steps import catch_up_courier
 from dispatcher.measures.records.couriers import AT_PICKUP, EN_ROUTE, WAITING, CourierRecord, TimeSpent, Totals
-from dispatcher.measures.records.past import Presence, Stint, TimeChange
+from dispatcher.measures.records.past import IdleGap, Presence, Stint, TimeChange
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.work_time import QUARTER_US
 from gig.v1 import pb
@@ -91,6 +93,9 @@ def _move_time(records: Records, body: pb.LostJobCompleted, counted: Stint, revi
         if stint.steps_us[-1] > start_us and stint.steps_us[0] < end_us and (other_id, stint) != (job_id, counted)
     ]
     presence = [mark for mark in records.past.presence if mark.courier_number == courier.number]
+    gaps = [gap for gap in records.past.idle_gaps if gap.courier_number == courier.number]
+    if body.courier_id in records.online:
+        gaps += IdleGap.list_for_shift(courier, records.now_us)
     adds_time = (
         not revised.hourly_wage
         and revised.steps_us[-1] - start_us <= MAX_UNBROKEN_JOB_US
@@ -101,6 +106,7 @@ def _move_time(records: Records, body: pb.LostJobCompleted, counted: Stint, revi
     cuts_us = {*counted.steps_us, *revised.steps_us, records.window.start_us, records.window.end_us}
     cuts_us.update(at_us for _, stint in others for at_us in stint.steps_us)
     cuts_us.update(mark.from_us for mark in presence)
+    cuts_us.update(at_us for gap in gaps for at_us in (gap.from_us, gap.until_us))
     cuts_us.update(range(start_us - start_us % QUARTER_US, end_us, QUARTER_US))
 
     engaged_us = 0
@@ -111,15 +117,37 @@ def _move_time(records: Records, body: pb.LostJobCompleted, counted: Stint, revi
             changes = [(before, -1), (after, 1)] if before != after else []
         elif adds_time and counted.find_phase(from_us) == WAITING != revised.find_phase(from_us):
             changes = [(after, 1)]
-            _note_added_time(records, courier, after.phase, from_us, until_us)
+            _mark_as_counted(records, courier, from_us, until_us)
         else:
             continue
 
-        for activity, sign in changes:
-            _add_span(records, courier, activity, (from_us, until_us), sign, is_waged=revised.hourly_wage > 0)
-            if activity.job_id == job_id:
-                engaged_us += sign * (until_us - from_us)
+        _apply_changes(records, courier, changes, (from_us, until_us), gaps, is_waged=revised.hourly_wage > 0)
+        engaged_us += sum(sign * (until_us - from_us) for activity, sign in changes if activity.job_id == job_id)
     return engaged_us
+
+
+def _apply_changes(
+    records: Records,
+    courier: CourierRecord,
+    changes: Sequence[tuple[Activity, int]],
+    span_us: Interval,
+    gaps: Sequence[IdleGap],
+    *,
+    is_waged: bool,
+) -> None:
+    """Add a span between two cuts to each activity whose sign is 1, and subtract it from the others."""
+    from_us, until_us = span_us
+    if gaps := [gap for gap in gaps if gap.from_us <= from_us < gap.until_us]:
+        idle_us = sum(sign * (until_us - from_us) for activity, sign in changes if activity.phase == WAITING)
+        changes = [(activity, sign) for activity, sign in changes if activity.phase != WAITING]
+        if not any(gap.is_outage for gap in gaps):
+            change = TimeChange(courier.number, from_us, TimeSpent(out_of_contact_us=idle_us))
+            _add_time(records, courier, change, is_inside=records.window.overlap_us(*span_us) > 0)
+
+    for activity, sign in changes:
+        _add_span(records, courier, activity, span_us, sign, is_waged=is_waged)
+        if len(changes) == 1:  # like the pay for it, a change in earlier online time stays out of the metrics
+            records.work.revised.phases_us[activity.phase] -= sign * (until_us - from_us)
 
 
 def _iter_stints(records: Records, courier: CourierRecord) -> Iterator[tuple[str, Stint]]:
@@ -145,17 +173,16 @@ def _was_counted(presence: Sequence[Presence], accepted_us: int, at_us: int) -> 
     return last is None or last.is_counted
 
 
-def _note_added_time(records: Records, courier: CourierRecord, phase: int, from_us: int, until_us: int) -> None:
-    """Mark a span as counted, so that it is added only once, and keep it out of the metrics, along with its pay."""
+def _mark_as_counted(records: Records, courier: CourierRecord, from_us: int, until_us: int) -> None:
+    """Mark a span outside a shift as counted, so that it is added only once."""
     presence = records.past.presence
     presence.append(Presence(courier.number, from_us, is_counted=True))
     # If the courier came back just then, that mark must come later in order to win.
     presence.insert(0, Presence(courier.number, until_us, is_counted=False))
-    records.work.revised.phases_us[phase] -= until_us - from_us
 
 
 def _add_span(
-    records: Records, courier: CourierRecord, activity: Activity, span_us: tuple[int, int], sign: int, *, is_waged: bool
+    records: Records, courier: CourierRecord, activity: Activity, span_us: Interval, sign: int, *, is_waged: bool
 ) -> None:
     """Add a span between two cuts to a phase, or subtract it if ``sign`` is -1."""
     from_us, until_us = span_us

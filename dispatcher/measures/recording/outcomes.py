@@ -17,6 +17,7 @@ from dispatcher.measures.records.past import (
     NO_COURIER,
     OCCASION_BY_STATE,
     EndedJob,
+    IdleGap,
     JobCount,
     Presence,
     Stint,
@@ -194,18 +195,24 @@ def _recount(records: Records, job_id: str, counted: EndedJob, revised: EndedJob
 
 
 def _note_shift_start(body: pb.CourierOnline, records: Records) -> None:
-    note_presence(records, body.courier_id, records.now_us, is_counted=True)
+    _note_presence(records, body.courier_id, records.now_us, is_counted=True)
 
 
 def _note_break(body: pb.CourierBreakSet, records: Records) -> None:
-    note_presence(records, body.courier_id, occurred_us(body, records.now_us), is_counted=not body.on_break)
+    _note_presence(records, body.courier_id, occurred_us(body, records.now_us), is_counted=not body.on_break)
 
 
 def _note_shift_end(body: pb.CourierOffline, records: Records) -> None:
-    note_presence(records, body.courier_id, occurred_us(body, records.now_us), is_counted=False)
+    _note_presence(records, body.courier_id, occurred_us(body, records.now_us), is_counted=False)
+
+    courier = records.couriers[body.courier_id]
+    if (courier.gaps or courier.outages) and _is_near_window(records):
+        records.past.idle_gaps += IdleGap.list_for_shift(courier, records.now_us)
+        if records.window == WHOLE_LOG:
+            del records.past.idle_gaps[:-MAX_REMEMBERED]
 
 
-def note_presence(records: Records, courier_id: str, at_us: int, *, is_counted: bool) -> None:
+def _note_presence(records: Records, courier_id: str, at_us: int, *, is_counted: bool) -> None:
     """Remember that a courier's time starts or stops counting. Like a step, this never precedes their last step."""
     if not _is_near_window(records):
         return

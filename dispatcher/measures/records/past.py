@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from dispatcher.measures.accumulators import declare_occasion
-from dispatcher.measures.records.couriers import PHASES, TimeSpent
+from dispatcher.measures.records.couriers import PHASES, CourierRecord, TimeSpent
 
-# How many ended jobs, and how many starts and stops of couriers' time, are remembered if there is no window.
+# How many ended jobs, and how many of each kind of change in couriers' presence, are remembered if there is no window.
 MAX_REMEMBERED = 10_000
 NO_COURIER = -1
 
@@ -94,6 +94,24 @@ class Presence(NamedTuple):
     is_counted: bool
 
 
+class IdleGap(NamedTuple):
+    """A contact gap or an outage, in which a courier's time was counted only if they had a job."""
+
+    courier_number: int
+    from_us: int
+    until_us: int
+    is_outage: bool
+
+    @classmethod
+    def list_for_shift(cls, courier: CourierRecord, end_us: int) -> list[IdleGap]:
+        """Return the gaps of a courier's latest shift, up to ``end_us``."""
+        return [
+            cls(courier.number, from_us, min(until_us, end_us), is_outage)
+            for intervals, is_outage in ((courier.gaps, False), (courier.outages, True))
+            for from_us, until_us in intervals
+        ]
+
+
 class TimeChange(NamedTuple):
     """What a late report adds to a courier's time, by the clock. It never spans a midnight or an edge of the window."""
 
@@ -107,6 +125,7 @@ class Past:
     """The recent past, oldest first. Couriers are identified by number, so erasure has nothing to rename.
 
     Attributes:
+        idle_gaps: The gaps of shifts that have ended.
         revised_ends: What revisions have added to ``Records.jobs_ended``, which must never fall.
         counts: The current event's job counts. They are deleted once the accumulators have handled them.
         time_changes: What the latest accepted late report has changed.
@@ -114,11 +133,13 @@ class Past:
 
     jobs: dict[str, EndedJob] = field(default_factory=dict)
     presence: list[Presence] = field(default_factory=list)
+    idle_gaps: list[IdleGap] = field(default_factory=list)
     revised_ends: Counter[str] = field(default_factory=Counter)
     counts: list[JobCount] = field(default_factory=list)
     time_changes: list[TimeChange] = field(default_factory=list)
 
     def forget_before(self, cutoff_us: int) -> None:
-        """Forget the jobs and the presence from before a time."""
+        """Forget everything from before a time."""
         self.jobs = {job_id: job for job_id, job in self.jobs.items() if job.logged_us >= cutoff_us}
         self.presence = [presence for presence in self.presence if presence.from_us >= cutoff_us]
+        self.idle_gaps = [gap for gap in self.idle_gaps if gap.until_us >= cutoff_us]

@@ -88,6 +88,23 @@ def test_work_after_the_end_of_the_shift_is_added_once() -> None:
     assert values(compute_reading(history.log))["take_rate"]["jobs count"] == 1
 
 
+@pytest.mark.parametrize("goes_offline", [False, True])
+def test_work_in_a_contact_gap_is_not_taken_from_the_waiting_time(goes_offline: bool) -> None:
+    history = History()
+    history.start()
+    history.wait(300)
+    history.desk("cancel_job")
+    history.now = START + 30 * MINUTE_US
+    history.lose_contact(START + 10 * MINUTE_US)
+    if goes_offline:
+        history.offline()
+
+    history.report("COMPLETED", START + 15 * MINUTE_US)
+    history.desk("accept_report")
+    assert read_minutes(history) == [0, 0, 0, 15]
+    assert values(compute_reading(history.log))["out_of_contact"] == 15 * 60
+
+
 def test_time_that_a_later_job_also_covers_counts_once() -> None:
     history = History()
     history.start()

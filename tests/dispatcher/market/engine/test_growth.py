@@ -21,7 +21,15 @@ from tests.support.kit import MarketHarness, call_by, spec
 
 # Parts with a limit that these days do not reach: a number of recent values, four weeks for reminders, or
 # 64 rounded values of a histogram for each power of two.
-FILLING = ("arrivals.errors", "snapshot.learned_groups", "Areas.ended", "records.reminders", ".rounded")
+FILLING = (
+    "arrivals.errors",
+    "snapshot.learned_groups",
+    "Areas.ended",
+    "records.past.jobs",
+    "records.past.presence",
+    "records.reminders",
+    ".rounded",
+)
 
 
 def work_a_day(harness: MarketHarness, day: int) -> None:
