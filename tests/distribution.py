@@ -24,6 +24,7 @@ UNITS = {
     "tests/system/faults/test_router.py": 30,
     "tests/system/faults/test_processes.py": 20,
     "tests/system/research/test_load.py": 40,
+    "tests/system/research/test_silent_load.py": 45,
     "tests/system/processes/test_solver_processes.py": 20,
     "tests/system/faults/test_personal_data.py": 20,
     "tests/system/faults/test_disk.py": 20,

@@ -3,10 +3,12 @@
 from datetime import timedelta
 from itertools import pairwise
 
+import polars as pl
 from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.core.times import MINUTE_US, timestamp
+from dispatcher.log.files import write_log
 from dispatcher.log.projections import Rows
 from dispatcher.market import Market, queries
 from dispatcher.market.state.couriers import WAITING
@@ -14,6 +16,7 @@ from dispatcher.measures import Measures, Reading
 from gig.v1 import pb
 from services.worker.host.applied_event import capture_event
 from services.worker.methods.statements import TimeOnShift, divide_time
+from tests.services.analysis.tables.conftest import written
 from tests.sizes import costly
 from tests.support.kit import HERE, north
 from tests.support.measures.ledger import read_metric
@@ -108,6 +111,16 @@ def test_every_minute_counts_once_and_only_if_the_courier_could_get_work(parts) 
     spent = sum(time.phases.values(), timedelta()), time.out_of_contact, time.idle_downtime
     assert [round(part / timedelta(minutes=1), 3) for part in spent] == [online, out_of_contact, down]
     assert time.phases[WAITING] >= timedelta()
+
+
+def test_the_tables_leave_the_uncounted_time_out_of_waiting(tmp_path) -> None:
+    day = Day(RULES, plan([("waits", 5), ("stops", 20), ("rides", 5), ("silent", [("waits", 25), ("crashes", 7)])])[0])
+    write_log(tmp_path / "events.log.gz", day.log)
+    tables = written(tmp_path / "tables", str(tmp_path / "events.log.gz"))
+
+    shifts, phases = (pl.read_parquet(tables / f"{name}.parquet") for name in ("shifts", "phases"))
+    assert shifts["waiting_for_jobs_s"].round(3).to_list() == [(5 + 10 + 1) * 60]
+    assert phases["phase"].to_list().count("waiting_for_jobs") == 3
 
 
 def test_no_exported_time_falls_when_a_gap_is_logged_late() -> None:

@@ -40,6 +40,10 @@ SELECT time, phase FROM courier_phase WHERE market_id = $1 AND courier_id = $2 O
 SELECT courier_id, phase, sequence, (extract(epoch FROM time) * 1000000)::bigint AS micros
 FROM courier_phase WHERE market_id = $1 ORDER BY courier_id, sequence
 
+-- name: all_uncounted_time
+SELECT courier_id, (extract(epoch FROM start_time) * 1000000)::bigint, (extract(epoch FROM end_time) * 1000000)::bigint
+FROM uncounted_time WHERE market_id = $1 ORDER BY courier_id, sequence
+
 -- name: last_phase_before
 -- The courier's last change of phase that was logged before $3. Queries about later times can skip all earlier rows.
 SELECT sequence FROM courier_phase AS phase

@@ -354,7 +354,8 @@ class CourierApp:
 
         accepted = population.will_accept(offer, self._shift.number, row, due_s - self._free_s)
         answer = pb.ANSWER_ACCEPT if accepted else pb.ANSWER_DECLINE
-        self._send(due_s, answer=pb.OfferAnswer(offer_id=offer.offer_id, answer=answer))
+        reason = "" if accepted or offer.pay.minor_units else "declined"  # a courier on a wage must say why
+        self._send(due_s, answer=pb.OfferAnswer(offer_id=offer.offer_id, answer=answer, reason=reason))
 
     def _accept_change(self, change: pb.JobChange) -> None:
         answer = pb.ChangeAnswer(job_id=change.job_id, change_id=change.change_id, answer=pb.ANSWER_ACCEPT)

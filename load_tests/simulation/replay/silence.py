@@ -11,7 +11,7 @@ import numpy as np
 from dispatcher.core.times import MINUTE_US, duration_us
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.engine.scheduler import SimulatedPositions
-from dispatcher.market.job_model.parameters import idle_limit_us, position_limit_us
+from dispatcher.market.job_model.parameters import contact_limit_us, idle_limit_us, position_limit_us
 from geo.units import Ints
 from gig.v1 import pb
 from load_tests.simulation.behaviour import choices
@@ -56,8 +56,7 @@ class Silences(SimulatedPositions):
         self._records = queries.couriers(replay.market)
 
         policy = replay.scenario.policy
-        contact_limit_us = duration_us(policy.couriers.contact_limit) or position_limit_us(policy)
-        self._stale_after_us = min(position_limit_us(policy), contact_limit_us)
+        self._stale_after_us = min(position_limit_us(policy), contact_limit_us(policy))
         # The lengths of silence after which the market acts.
         self._limits_us = {
             idle_limit_us(policy),

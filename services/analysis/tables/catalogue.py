@@ -247,14 +247,15 @@ SHIFTS = Table(
 
 PHASES = Table(
     "phases",
-    "A period of a shift in which the courier did one thing, as corrected by accepted late reports.",
+    "A period of a shift in which the courier did one thing, as corrected by accepted late reports. Waiting "
+    "leaves out contact gaps and the server's downtime, unless the courier earns a wage.",
     "start_time",
     pb.Courier,
     (
         MARKET_ID,
         _COURIER,
         Column("shift", Type.INTEGER, "The shift (`shifts.shift`)."),
-        Column("sequence", Type.INTEGER, "Number of the event that began the phase. Corrected phases can share one."),
+        Column("sequence", Type.INTEGER, "Number of the event that began the phase. Its parts share that number."),
         Column("phase", Type.TEXT, f"{', '.join(PHASES_OF_SHIFT[:-1])} or {PHASES_OF_SHIFT[-1]}."),
         Column("start_time", Type.TIME, "Start of the phase."),
         Column("end_time", Type.TIME, "End of the phase. Empty for the current phase."),

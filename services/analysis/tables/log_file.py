@@ -20,7 +20,7 @@ from services.analysis.tables.late_work import PhaseChange
 from services.analysis.tables.rows import EVENT_TABLES, RECORD_TABLES, EventRows, RecordRows
 from services.runtime.process import rare_collections
 from services.runtime.process_pool import ProcessPool
-from services.worker.host.applied_event import get_phases
+from services.worker.host.applied_event import ENDS_UNCOUNTED_TIME, get_phases, list_uncounted_time
 
 # --- Replay process
 
@@ -61,6 +61,9 @@ class TableReplay:
             at_us = occurred_us(body, market.time_us) if kind in STEPS else market.time_us
             for courier_id, phase in get_phases(market, get_event_courier_ids(event, jobs)):
                 self._phase_changes.append(PhaseChange(courier_id, phase, sequence, at_us))
+        if kind in ENDS_UNCOUNTED_TIME:
+            for period in list_uncounted_time(market, event):
+                self._rows.add_uncounted_time(period.courier_id, period.start_us, period.end_us)
 
     def finish(self) -> dict[str, int]:
         """Write the remaining rows, close the files and return each table's row count."""

@@ -1,5 +1,7 @@
 """Build analytics table rows from individual events and from the market's job and shift records."""
 
+from bisect import bisect_left, insort
+from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from itertools import product
@@ -8,10 +10,12 @@ from typing import Any
 import numpy as np
 
 from dispatcher.core.events import WITH_POSTINGS, Use, get_bodies_for, get_posting_subjects
+from dispatcher.core.intervals import Interval, list_outside
 from dispatcher.core.messages import value_name
-from dispatcher.core.times import SECOND, event_occurred_us, timestamp_us
+from dispatcher.core.times import LATEST_US, SECOND, event_occurred_us, timestamp_us
 from dispatcher.explain.index import find_decisions
 from dispatcher.languages.reasons import copy_with_sentences
+from dispatcher.market.state.couriers import WAITING
 from dispatcher.pricing.surge import KINDS, NO_SURGE_PERCENT
 from gig.v1 import pb
 from services.analysis.tables import decoding
@@ -178,7 +182,7 @@ class Shift:
 
 
 class RecordRows:
-    """A writer for job, stop, shift and phase rows. Add all jobs, then the phase changes, and call ``finish``.
+    """A writer for job, stop, shift and phase rows. Add all jobs and uncounted time, then the phase changes.
 
     Attributes:
         late_work: If it has any jobs once all are added, pass every job record to it again before the phase changes.
@@ -189,12 +193,17 @@ class RecordRows:
         self._phase_rows = files.new_row_batch(PHASES)
         self._shift_rows = files.new_row_batch(SHIFTS)
         self._shifts: dict[str, Shift] = {}
+        self._uncounted: defaultdict[str, list[Interval]] = defaultdict(list)
         self.late_work = LateWork()
 
     def add_job(self, record: bytes) -> None:
         """Add a job and its stops. ``record`` is the job's final state, serialised."""
         self._jobs.add(record)
         self.late_work.add_job(record)
+
+    def add_uncounted_time(self, courier_id: str, start_us: int, end_us: int) -> None:
+        """Add a contact gap or an outage, in which a courier's waiting does not count."""
+        insort(self._uncounted[courier_id], (start_us, end_us))
 
     def change_phase(self, logged: PhaseChange) -> None:
         """Record a courier's phase after an event, in the order of their events. An unchanged phase is ignored."""
@@ -229,12 +238,25 @@ class RecordRows:
             self._end_shift(courier_id, shift, None)
 
     def _end_phase(self, courier_id: str, shift: Shift, at_us: int | None) -> None:
-        if at_us is not None:
-            shift.spent_us[shift.phase - 1] += at_us - shift.phase_start_us
+        parts = [(shift.phase_start_us, LATEST_US if at_us is None else at_us)]
+        if shift.phase - 1 == WAITING and courier_id in self._uncounted:
+            parts = self._list_counted(courier_id, *parts[0])
 
         word = PHASES_OF_SHIFT[shift.phase - 1]
-        row = courier_id, shift.sequence, shift.phase_sequence, word, shift.phase_start_us, at_us
-        self._phase_rows.add(row)
+        for start_us, end_us in parts:
+            has_ended = end_us != LATEST_US
+            shift.spent_us[shift.phase - 1] += end_us - start_us if has_ended else 0
+            row = courier_id, shift.sequence, shift.phase_sequence, word, start_us, end_us if has_ended else None
+            self._phase_rows.add(row)
+
+    def _list_counted(self, courier_id: str, from_us: int, until_us: int) -> list[Interval]:
+        """Return the parts of a wait for jobs that count, and forget the uncounted time before it."""
+        uncounted = self._uncounted[courier_id]
+        while uncounted and uncounted[0][1] <= from_us:
+            del uncounted[0]
+
+        overlapping = uncounted[: bisect_left(uncounted, (until_us,))]
+        return list_outside(from_us, until_us, overlapping) if overlapping else [(from_us, until_us)]
 
     def _end_shift(self, courier_id: str, shift: Shift, at_us: int | None) -> None:
         spent = (time_us / SECOND for time_us in shift.spent_us)

@@ -71,6 +71,8 @@ async def _read_records(url: str, snapshot: str, output: Output) -> dict[str, in
                 if rows.late_work.has_jobs:
                     async for row in connection.cursor(query("job_records"), output.market_id, prefetch=PREFETCH):
                         rows.late_work.add_other_job(row["body"])
+                async for row in connection.cursor(query("all_uncounted_time"), output.market_id, prefetch=PREFETCH):
+                    rows.add_uncounted_time(*row)
                 async for row in connection.cursor(query("phase_changes"), output.market_id, prefetch=PREFETCH):
                     rows.change_phase(PhaseChange(row["courier_id"], row["phase"], row["sequence"], row["micros"]))
             rows.finish()
