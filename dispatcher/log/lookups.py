@@ -158,6 +158,14 @@ async def fetch_phase_periods(
     return periods
 
 
+async def fetch_timesheet_periods(
+    pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int
+) -> list[Interval]:
+    """Return the parts of a period that are in a courier's timesheet, including breaks."""
+    rows = await pool.fetch(query("shift_times"), market_id, courier_id, to_sql_time(start_us), to_sql_time(end_us))
+    return [(from_us, until_us) for from_us, until_us in rows]
+
+
 async def fetch_uncounted_time(
     pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int
 ) -> tuple[list[pb.ContactGap], list[Interval]]:

@@ -21,7 +21,7 @@ from pydantic import BaseModel, ConfigDict, create_model
 from dispatcher.core.times import event_time_us
 from dispatcher.measures.accumulators import ACCUMULATORS, STATE_HANDLERS, WEEK_ENDED, StoresPeople, iter_handlers
 from dispatcher.measures.recording import calendar, legs
-from dispatcher.measures.recording.handlers import RECORDING
+from dispatcher.measures.recording.handlers import RECORDING, leave_out_outage
 from dispatcher.measures.recording.outcomes import FOLLOW_UPS
 from dispatcher.measures.records.paced_time import PacedTime
 from dispatcher.measures.records.past import OCCASION_BY_STATE
@@ -132,6 +132,11 @@ class Measures:
         else:
             self._record(event, now_us)
 
+    def foresee(self, event: pb.Event) -> None:
+        """Take note of an outage that the next event ends, before closing any day or week that ended during it."""
+        if event.HasField("market_resumed"):
+            leave_out_outage(event.market_resumed, self.records, event_time_us(event.time))
+
     def advance_to(self, now_us: int, courier_ids: Iterable[str] | None = None) -> None:
         """Accrue time up to ``now_us`` for the given couriers (default: all). Like an event, this may be queued."""
         self._submit(self._catch_up_and_accrue(now_us, courier_ids))
@@ -156,6 +161,7 @@ class Measures:
             self.run_slice()
 
     def _catch_up_and_record(self, event: pb.Event, now_us: int) -> Iterator[None]:
+        self.foresee(event)
         yield from self._catch_up(now_us)
         self._record(event, now_us)
 

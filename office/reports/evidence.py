@@ -289,6 +289,7 @@ class Collector:
             self._log_start_us = self._log_end_us
             self._begin_day(self._log_start_us)
         while self._log_end_us >= self._day_end_us and not self._is_over:
+            self._measures.foresee(event)
             self._end_day(self._day_end_us)
             self._begin_day(self._day_end_us if self._records.online else self._log_end_us)
 

@@ -59,7 +59,7 @@ ALLOWED = {
         "services/worker/privacy/export.py",
         "f'proofs/{job_id}/{sha256}.{extension}'",
     ): "a file name; no id of a job contains a slash",
-    ("load_tests/load_generator/playback/runner.py", "f'{roster.courier_ids[row]}.{row}'"): APP,
+    ("load_tests/load_generator/playback/runner.py", "f'{courier_id}.{row}'"): APP,
 }
 # Files whose whole purpose is to read and rewrite what earlier versions wrote, or to name subjects of NATS, whose parts
 # hold no dot.

@@ -1,6 +1,6 @@
 """Floors, measures and statements agree on the time online, whenever phones fall silent and servers stop."""
 
-from datetime import timedelta
+from datetime import date, timedelta
 from itertools import pairwise
 
 import polars as pl
@@ -14,6 +14,8 @@ from dispatcher.market import Market, queries
 from dispatcher.market.state.couriers import WAITING
 from dispatcher.measures import Measures, Reading
 from gig.v1 import pb
+from office.reports.evidence import Collector
+from office.reports.request import ReportKind, Request
 from services.worker.host.applied_event import capture_event
 from services.worker.methods.statements import TimeOnShift, divide_time
 from tests.services.analysis.tables.conftest import written
@@ -165,3 +167,16 @@ def test_the_rest_of_a_forgotten_shift_is_a_claim_that_the_desk_can_confirm() ->
     assert (shift.worked.seconds, shift.gross_minor_units, shift.needs_check) == (1800, 750, True)
     assert shift.claim.is_forgotten
     assert shift.claim.end_time.seconds - shift.claim.start_time.seconds == 86_400
+
+
+def test_a_report_leaves_out_an_outage_that_spans_the_end_of_its_period() -> None:
+    rows = [("23:00", "bo", "0", "goes online"), ("23:30", "server", "", "stops"), ("24:40", "server", "", "starts")]
+    day = Day(RULES, [Step.parse(*row) for row in (*rows, ("25:00", "bo", "", "goes offline"))])
+
+    minutes = []
+    for only in (date(2023, 11, 15), date(2023, 11, 16)):
+        reader = Collector(Request(kind=ReportKind.AUTHORITY, since=only, until=only))
+        for event in day.log:
+            reader.apply(event)
+        minutes += [round(person.total("online_us") / MINUTE_US) for person in reader.finish().people]
+    assert minutes == [30, 20]

@@ -357,10 +357,10 @@ class _Replay:
 
     def _count_time_online(self, courier_id: str, until_us: int) -> None:
         since_us = max(timestamp_us(self._state.couriers[courier_id].online_time), self._start_us)
-        unpaid = () if self._state.is_hourly(courier_id) else None
-        self.worked_s[courier_id] += (
-            self._state.clocks[courier_id].measure_online_us(since_us, until_us, unpaid) // SECOND
-        )
+        if self._state.is_hourly(courier_id):
+            self.worked_s[courier_id] += max(until_us - since_us, 0) // SECOND
+        else:
+            self.worked_s[courier_id] += self._state.clocks[courier_id].measure_online_us(since_us, until_us) // SECOND
 
     # --- Pay periods
 

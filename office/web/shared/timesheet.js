@@ -28,7 +28,7 @@ const doubts = ({ quietSince, claim }) =>
   [
     quietSince && gettext("No activity was recorded for several hours after {time}.", { time: shortTime(quietSince) }),
     claim?.isForgotten &&
-      gettext("The shift was left running until {time}. The rest is paid only if an operator confirms it.", {
+      gettext("The shift was left running until {time}. The rest is paid only if an operator corrects the end time.", {
         time: shortTime(claim.endTime),
       }),
     claim &&

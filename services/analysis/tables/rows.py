@@ -2,7 +2,7 @@
 
 from bisect import bisect_left, insort
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from itertools import product
 from typing import Any
@@ -12,7 +12,7 @@ import numpy as np
 from dispatcher.core.events import WITH_POSTINGS, Use, get_bodies_for, get_posting_subjects
 from dispatcher.core.intervals import Interval, list_outside
 from dispatcher.core.messages import value_name
-from dispatcher.core.times import LATEST_US, SECOND, event_occurred_us, timestamp_us
+from dispatcher.core.times import SECOND, event_occurred_us, timestamp_us
 from dispatcher.explain.index import find_decisions
 from dispatcher.languages.reasons import copy_with_sentences
 from dispatcher.market.state.couriers import WAITING
@@ -238,16 +238,14 @@ class RecordRows:
             self._end_shift(courier_id, shift, None)
 
     def _end_phase(self, courier_id: str, shift: Shift, at_us: int | None) -> None:
-        parts = [(shift.phase_start_us, LATEST_US if at_us is None else at_us)]
-        if shift.phase - 1 == WAITING and courier_id in self._uncounted:
-            parts = self._list_counted(courier_id, *parts[0])
+        parts: Sequence[tuple[int, int | None]] = [(shift.phase_start_us, at_us)]
+        if at_us is not None and shift.phase - 1 == WAITING and courier_id in self._uncounted:
+            parts = self._list_counted(courier_id, shift.phase_start_us, at_us)
 
         word = PHASES_OF_SHIFT[shift.phase - 1]
         for start_us, end_us in parts:
-            has_ended = end_us != LATEST_US
-            shift.spent_us[shift.phase - 1] += end_us - start_us if has_ended else 0
-            row = courier_id, shift.sequence, shift.phase_sequence, word, start_us, end_us if has_ended else None
-            self._phase_rows.add(row)
+            shift.spent_us[shift.phase - 1] += 0 if end_us is None else end_us - start_us
+            self._phase_rows.add((courier_id, shift.sequence, shift.phase_sequence, word, start_us, end_us))
 
     def _list_counted(self, courier_id: str, from_us: int, until_us: int) -> list[Interval]:
         """Return the parts of a wait for jobs that count, and forget the uncounted time before it."""

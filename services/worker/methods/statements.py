@@ -1,17 +1,19 @@
 """Build a courier's or reviewer's pay statement for a period, with line items, tasks, totals and hourly pay."""
 
+from bisect import bisect_left, bisect_right
 from calendar import monthrange
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta, tzinfo
+from operator import itemgetter
 from typing import Any
 
 from dispatcher.core.errors import InvalidField
-from dispatcher.core.intervals import Interval, measure_outside, measure_union
+from dispatcher.core.intervals import Interval, list_outside, measure_outside, measure_union
 from dispatcher.core.messages import value_name
 from dispatcher.core.time_zones import day_start_us, parse_time_zone
-from dispatcher.core.times import HOUR_US, LATEST_US, MICROSECOND, timestamp_us
+from dispatcher.core.times import HOUR_US, LATEST_US, MICROSECOND, SECOND, timestamp_us
 from dispatcher.ledger.journal import EXPENSE, TIP, WORKERS
 from dispatcher.log.lookups import Opinion, PayLine
 from dispatcher.market.job_model import lifecycle
@@ -34,6 +36,18 @@ class TimeOnShift:
     out_of_contact: timedelta = NO_TIME
     idle_downtime: timedelta = NO_TIME
     gaps: Sequence[pb.ContactGap] = ()
+
+
+def add_corrected_time(periods: dict[int, list[Interval]], timesheet: Sequence[Interval]) -> None:
+    """Count the time that corrections have added to the start or the end of an hourly shift as waiting for jobs."""
+    logged = sorted(interval for intervals in periods.values() for interval in intervals)
+    for start_us, end_us in timesheet:
+        first = bisect_right(logged, start_us, key=itemgetter(1))
+        last = bisect_left(logged, end_us, key=itemgetter(0))
+        covered = [(logged[first][0], logged[last - 1][1])] if first < last else []
+        # Timesheets have whole seconds.
+        added = (part for part in list_outside(start_us, end_us, covered) if part[1] - part[0] >= SECOND)
+        periods.setdefault(WAITING, []).extend(added)
 
 
 def divide_time(

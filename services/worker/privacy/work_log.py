@@ -6,6 +6,7 @@ from typing import Any
 from google.protobuf.message import Message
 
 from dispatcher.core.messages import copy_message
+from dispatcher.core.stops import has_handover
 from gig.v1 import pb
 
 # Maps each field to keep to the subfields to keep within it. A field with no listed subfields is kept whole.
@@ -19,6 +20,7 @@ def _fields(*whole: str, **partly: Fields) -> Fields:
 POSTINGS = _fields(legs=_fields("account", "holder_id", "minor_units", "line"))
 OCCURRED = _fields("time")
 STEP = _fields("job_id", "courier_id", occurred=OCCURRED)
+OUTCOME = _fields("job_id", "courier_id", "state", "outcome", "end_time")
 PAYMENT = _fields(postings=POSTINGS)
 RATING = _fields(
     rating=_fields("rater", "rated_id", "stars", "counted_stars", "cause", "rate_time", "release_time", "score_after")
@@ -63,6 +65,12 @@ BODY_FIELDS: Fields = {
     "job_completed": STEP | PAYMENT,
     "job_failed": STEP | PAYMENT,
     "job_cancelled": STEP | PAYMENT | _fields("by"),
+    "job_corrected": _fields(job=OUTCOME),
+    "lost_job_completed": _fields(
+        "courier_id",
+        job=OUTCOME | _fields(stops=_fields("stop_id", "arrive_time", "end_time")),
+        reports=_fields("stop", "step", "time", "is_timed"),
+    ),
     "job_rated": RATING,
     "rating_revised": RATING,
     "standing_changed": _fields(change=_fields("person_id", "after")),
@@ -105,6 +113,14 @@ def _keep_own(kind: str, body: Any, courier_id: str) -> bool:
             return bool(body.offer.courier_id == courier_id)
         case "job_rated" | "rating_revised":
             return bool(body.rating.rated_id == courier_id and body.rating.rater == pb.ACTOR_CLIENT)
+        case "job_corrected":
+            return bool(body.job.courier_id == courier_id)
+        case "lost_job_completed":
+            if body.job.courier_id != courier_id:
+                body.job.CopyFrom(pb.Job(job_id=body.job.job_id))
+            elif has_handover(body.job):
+                body.job.ClearField("stops")
+            return bool(body.courier_id == courier_id)
         case "standing_changed":
             return bool(body.change.person_id == courier_id)
 

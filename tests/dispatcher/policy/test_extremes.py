@@ -22,7 +22,7 @@ from dispatcher.log.lookups import PayLine
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.measures import Measures
 from gig.v1 import pb
-from services.worker.methods.statements import WorkRecords, build_statement, compute_phases
+from services.worker.methods.statements import TimeOnShift, WorkRecords, build_statement, compute_phases
 from tests.sizes import costly
 from tests.support.floors import add_floors
 from tests.support.fuzz.contract import FieldPath, choices_of, is_required, paths_of, range_of
@@ -284,7 +284,7 @@ def statement_of(harness: MarketHarness) -> pb.GetStatementResponse:
 
     jobs = [job for job in queries.jobs(harness.market).values() if job.courier_id == "bo"]
     phases = compute_phases(jobs[0]) if jobs else {1: timedelta(seconds=1)}
-    return build_statement(WorkRecords(lines=lines, jobs=jobs, phases=phases, opinions=[]), "USD")
+    return build_statement(WorkRecords(lines=lines, jobs=jobs, time=TimeOnShift(phases), opinions=[]), "USD")
 
 
 def test_the_day_has_all_kinds_of_events() -> None:

@@ -243,3 +243,9 @@ def test_hourly_earnings_and_unpaid_time_match_the_couriers_timesheets(
 
     assert timesheets.count_silent_couriers() >= couriers / 3
     check_totals(read_totals(record), timesheets.add_up(record.market.time_us / SECOND), tolerance=0.001)
+
+
+def test_couriers_on_a_wage_can_decline_offers() -> None:
+    policy = policies.parse(f"{POLICY}[employment]\nhourly_wage = 1500", "test")
+    events, _, _ = replayed(generate_day(25, 6, seed=5, hours=(11, 13)), policy, settings.load("lively"))
+    assert pb.OFFER_OUTCOME_DECLINED in [event.offer_answered.outcome for event in events]

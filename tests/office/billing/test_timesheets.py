@@ -81,7 +81,8 @@ async def test_a_silent_shift_lasts_twelve_real_hours_and_is_marked_until_correc
         (shift,) = await shifts(here)
         (row,) = csv.DictReader(io.StringIO((await here.olu.export_month("2027-10")).decode()))
         names = "account", "since", "currency", "hours", "gross_wages", "shifts_to_check"
-        assert [row[name] for name in names] == ["wages", "2027-10-30", "USD", "12.0000", "167.88", "1"]
+        assert [row[name] for name in names] == ["wages", "2027-10-30", "USD", "0.5000", "7.00", "1"]
+        assert shift.claim.end_time.seconds - shift.claim.start_time.seconds == 12 * HOUR
         market_id = here.market.host.market_id
     async with coop(WAGE, market_id=market_id) as here:
         await correct(here, shift.shift_id, shift.start_time.seconds, 2 * HOUR, HOUR)

@@ -52,3 +52,19 @@ async def test_a_gap_outlasts_a_restart_and_can_be_contested_once_it_has_ended(s
         assert [gap.decision_id for gap in statement.contact_gaps] == [decision.decision_id]
         assert decision.headline.startswith("Out of contact, not counted: ")
         assert await contest(market, decision)
+
+
+async def test_a_statement_has_the_hours_of_a_forgotten_shift_once_the_desk_adds_them(pool, postgres, tmp_path) -> None:
+    async with hand_market(pool, postgres, tmp_path, build_policy("employment.hourly_wage = 1500")) as market:
+        await market.couriers.GoOnline(pb.GoOnlineRequest(request_id="on", courier_id="bo", online=ONLINE))
+        await market.pass_(12 * 3600)
+        assert to_minutes(await read_statement(market)) == [30, 0, 0]
+
+        (shift,) = (event.courier_offline.shift for event in await market.log() if event.HasField("courier_offline"))
+        request = pb.CorrectShiftRequest(request_id="fix", operator_id="olu", courier_id="bo", reason="worked 8 h")
+        request.MergeFrom(pb.CorrectShiftRequest(shift_id=shift.shift_id, start_time=shift.start_time))
+        request.end_time.seconds = shift.start_time.seconds + 8 * 3600
+        await market.operations.CorrectShift(request)
+
+        statement = await read_statement(market)
+        assert (to_minutes(statement), statement.per_online_hour.minor_units) == ([480, 0, 0], 1500)

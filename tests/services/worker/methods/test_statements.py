@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from dispatcher.ledger.journal import COURIER
 from dispatcher.log.lookups import PayLine
 from gig.v1 import pb
-from services.worker.methods.statements import WorkRecords, build_statement
+from services.worker.methods.statements import TimeOnShift, WorkRecords, build_statement
 
 JOB_IDS = st.sampled_from(["a", "b", "c"])
 
@@ -29,7 +29,10 @@ def test_each_paid_job_has_one_task_also_if_the_courier_never_held_it(
     lines = [PayLine(job_id=job_id, minor_units=amount, kind=kind, account=COURIER, **line) for job_id, amount in paid]
     found = build_statement(
         WorkRecords(
-            lines=lines, jobs=[pb.Job(job_id=job_id, stops=[{}, {}]) for job_id in held], phases={}, opinions=[]
+            lines=lines,
+            jobs=[pb.Job(job_id=job_id, stops=[{}, {}]) for job_id in held],
+            time=TimeOnShift({}),
+            opinions=[],
         ),
         "USD",
     )
