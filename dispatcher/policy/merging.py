@@ -17,7 +17,7 @@ from dispatcher.core.price_lists import SURCHARGE_FIELDS
 from dispatcher.core.validation.json_values import AS_STRINGS
 from dispatcher.policy.defaults import with_defaults
 from dispatcher.policy.document import Difference, diff_policies, list_parameters, strip_indices
-from dispatcher.policy.loading import ROW_KEYS, load, preset_names
+from dispatcher.policy.loading import DEFAULT, ROW_KEYS, load, preset_names
 from dispatcher.policy.overrides import Tables, is_amount
 from gig.v1 import pb
 
@@ -30,6 +30,17 @@ def find_undone_changes(base: pb.Policy, ours: pb.Policy, theirs: pb.Policy) -> 
     """Return each of their changes that is missing from our policy, as a difference from their value to ours."""
     filled = with_defaults(ours)  # as in the merge, so that a default does not count as their change
     return diff_policies(merge_policies(base, theirs, ours), filled, with_labels=True)
+
+
+def find_own_values(latest: pb.Policy, preset: pb.Policy) -> list[Difference]:
+    """Return the values that a market has set itself and that publishing a preset would reset.
+
+    They are its differences from the preset that it is named after, or else from the default one.
+    """
+    base = load(latest.name if latest.name in preset_names() else DEFAULT, latest)
+    base.time_zone = latest.time_zone
+    rows = find_undone_changes(base, preset, latest)
+    return [row for row in rows if row.path not in ("name", "description")]
 
 
 def find_removed_parameters(before: pb.Policy, after: pb.Policy) -> list[str]:

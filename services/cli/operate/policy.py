@@ -26,7 +26,7 @@ from dispatcher.explain.policy_warnings import list_policy_warnings
 from dispatcher.languages import ENGLISH
 from dispatcher.policy.defaults import get_policy_time_zone
 from dispatcher.policy.document import Difference, diff_policies, list_parameters
-from dispatcher.policy.merging import find_conflicts, merge_policies, write_changes
+from dispatcher.policy.merging import find_conflicts, find_own_values, merge_policies, write_changes
 from gig.client import CallError, InvalidRequest, OperatorClient
 from gig.v1 import pb
 from services.cli import options
@@ -136,7 +136,8 @@ def publish(
     a time zone, a travel model or a retention period, the market keeps its current one.
 
     A file is rejected if it would undo a change made at the dispatch desk, through the API or from another file. Use
-    --update to merge those changes. If both sides changed the same parameter, nothing is published.
+    --update to merge those changes. If both sides changed the same parameter, nothing is published. A preset is
+    rejected if it would reset a value that the market has set itself.
     """
     policies.load(name)  # report an invalid file even if the server is unreachable
     file_id = "" if name in policies.preset_names() else _compute_file_id(Path(name))
@@ -162,6 +163,9 @@ def publish(
                 if not update:
                     _confirm_update(name, can_ask=not (dry_run or as_json))
                 new = _update_file(name, new, merged, latest, dry_run=dry_run)
+
+        if not (file_id or overwrite) and new.currency_code == old.currency_code:
+            _reject_reset(name, find_own_values(latest, new), new.currency_code, dry_run=dry_run)
 
         if dry_run and as_json:
             _show_difference(old, new, as_json=True)
@@ -239,10 +243,20 @@ def _reject_conflicts(name: str, rows: list[Difference], currency: str, *, is_ne
         fail(text, FAILED)
 
 
-def _show_rows(title: str, rows: list[Difference], currency: str) -> None:
+def _reject_reset(preset: str, rows: list[Difference], currency: str, *, dry_run: bool) -> None:
+    """If a preset would reset any of the market's own values, list them, and exit with an error unless in a dry run."""
+    if rows:
+        _show_rows(f"The preset {preset} would reset the market's own values:", rows, currency, "preset")
+        advice = f'To keep them, publish a file with them and extends = "{preset}". To reset them, add --overwrite'
+        if not dry_run:
+            fail(f"nothing was published. {advice}", FAILED)
+        warn(advice)
+
+
+def _show_rows(title: str, rows: list[Difference], currency: str, source: str = "file") -> None:
     typer.echo(title, err=True)
     for line in summarise_changes(rows, (currency, currency), ENGLISH):
-        values = f"{line.before or 'not set'} in the market, {line.after or 'not set'} in the file"
+        values = f"{line.before or 'not set'} in the market, {line.after or 'not set'} in the {source}"
         typer.echo(f"  {line.parameter or line.label}: {values}", err=True)
 
 

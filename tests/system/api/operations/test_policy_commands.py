@@ -73,6 +73,7 @@ async def test_a_policy_is_published_with_notice_and_announced_until_then(server
         str(server.data_dir),
         "--notice",
         "30",
+        "--overwrite",
     )
     assert published.exit_code == 0, published.stderr
     assert "takes effect at" in published.stdout
@@ -131,13 +132,27 @@ async def test_a_market_without_jobs_asks_too_and_warns_of_unpaid_work(postgres,
     assert "pays[" not in declined.stdout
 
 
+async def test_a_preset_resets_the_pay_of_a_market_only_with_overwrite(postgres, tmp_path) -> None:
+    file = tmp_path / "policy.toml"
+    file.write_text(FLAT.format(pay=900), "utf-8")
+    async with serving(postgres, policy=str(file)) as server:
+        command = ("publish", "nyc-tlc", "--operator", "olu", *at(server))
+        refused = await run(*command)
+        kept = json.loads((await run("show", *at(server), "--json")).stdout)
+        forced = await run(*command, "--overwrite")
+
+    assert (refused.exit_code, forced.exit_code) == (1, 0)
+    assert "$9.00 per job in the market" in refused.stderr
+    assert kept["pays"][0]["base"] == "900"
+
+
 async def test_a_market_keeps_its_travel_model_until_a_file_states_another(postgres, tmp_path) -> None:
     file = tmp_path / "policy.toml"
     file.write_text(f'extends = "plain"\n{STEADY_TRAVEL}', "utf-8")
     async with serving(postgres, policy=str(file)) as server:
         file.write_text('extends = "plain"\ntravel.min_slow_legs = 4\n', "utf-8")
-        for name in str(file), "rides":
-            kept = await run("publish", name, "--operator", "olu", *at(server))
+        for source in (str(file),), ("rides", "--overwrite"):
+            kept = await run("publish", *source, "--operator", "olu", *at(server))
             assert (kept.exit_code, "travel model changes" in kept.stdout) == (0, False)
         line = json.loads((await run("show", *at(server), "--json")).stdout)["travel"]["straight_line"]
         assert line == {"circuity": 1.2, "speeds_mps": [5.5]}
