@@ -71,6 +71,8 @@ def return_to_queue(state: MarketState, job: pb.Job) -> None:
     """Requeue a job without resetting its wait time. A job that was offered in advance goes back to being scheduled."""
     job.state = lifecycle.QUEUED if job.queue_time.seconds else lifecycle.SCHEDULED
     reservations.drop(state, job)
+    if job.HasField("assign_time") and state.parameters.meal_expiry_us:
+        job.was_released = True
     if job.courier_id:
         job.courier_id = ""
         job.offer_id = ""

@@ -71,6 +71,8 @@ class Parameters:
     batch_window_us: int
     surge_tick_us: int | None
     min_wait_us: int
+    # How long after it was due a meal expires, or 0 if it never does.
+    meal_expiry_us: int
 
     @classmethod
     def from_policy(cls, policy: pb.Policy) -> Self:
@@ -84,4 +86,5 @@ class Parameters:
             batch_window_us=batch_window_us,
             surge_tick_us=duration_us(policy.surge.tick) if policy.HasField("surge") else None,
             min_wait_us=2 * batch_window_us,
+            meal_expiry_us=duration_us(policy.jobs.meal_expiry),
         )

@@ -103,6 +103,7 @@ def test_the_policy_names_the_goods_and_can_estimate_meals(
     assert gig("init", tmp_path, *OPTIONS, "--vehicles", "cargo bike, van", *options).exit_code == 0
     jobs = policy.load(str(tmp_path / "policy.toml")).jobs
     assert (jobs.goods, jobs.estimates.HasField("preparation")) == (goods, True)
+    assert jobs.meal_expiry.seconds == (7200 if goods == pb.GOODS_MEAL else 0)
 
 
 def test_a_market_with_rides_and_parcels_forms_tours(tmp_path: Path) -> None:
