@@ -73,9 +73,10 @@ dashboards: setup
 messages: setup
 	$(VENV)/bin/python -m dispatcher.languages.extraction
 
-# Report test coverage for geo, ratings and matching, including uncovered lines.
+# Report test coverage for geo, ratings, matching, payments, pricing and the ledger, including uncovered lines.
 coverage: setup
-	$(VENV)/bin/pytest --full --cov --cov-report=term-missing tests/geo tests/ratings tests/matching
+	$(VENV)/bin/pytest --full --cov --cov-report=term-missing tests/geo tests/ratings tests/matching \
+		tests/dispatcher tests/money tests/services/worker/money
 
 # Build the documentation site in build/site. Warnings and broken links fail the build.
 docs: setup

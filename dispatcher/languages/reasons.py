@@ -73,6 +73,7 @@ SENTENCES = require_exhaustive(
         pb.REASON_CODE_TIP: N_("tip from the client"),
         pb.REASON_CODE_PLATFORM_COMPENSATION: N_("compensation from the platform"),
         pb.REASON_CODE_SENT_IN_VAIN: N_("compensation for being sent to stops that another courier served"),
+        pb.REASON_CODE_REPLACED_TOP_UP: N_("replaced by your pay for the finished job"),
         pb.REASON_CODE_SETTLED_FLOOR: N_("keeps your corrected pay at the guaranteed minimum"),
         pb.REASON_CODE_SHARE_OF_FEE: N_("{share} of the client's {amount} cancellation fee"),
         pb.REASON_CODE_EXPENSE: "{word}",

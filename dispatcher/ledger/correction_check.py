@@ -151,6 +151,9 @@ class CorrectionCheck:
 def _check_shared_final_fare(job: pb.Job) -> Iterator[str]:
     """Check the pay for a final fare if it depends on a share or a client's terms, by applying the fare again."""
     for line in select_lines(job.fare, METER)[:1]:
+        if job.tariff_version and line.why.code != pb.REASON_CODE_METER and not job.fare.HasField("is_metered"):
+            continue  # 0.9.0 and earlier shared this correction differently
+
         expected = copy_message(job)
         remove_lines(expected.pay, TOP_UP)
         set_final_fare(expected, line.why.values[0].minor_units, line.why.code)

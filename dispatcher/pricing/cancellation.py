@@ -134,6 +134,11 @@ def waive_fee(late_finding: Finding) -> Finding:
     return Finding(pb.FAULT_PLATFORM, why, is_fee_waived=True)
 
 
+def blame_outage(downtime_us: int) -> Finding:
+    """Return the finding that the platform is at fault, because it was down."""
+    return Finding(pb.FAULT_PLATFORM, build_reason(pb.REASON_CODE_OUTAGE, Value(duration_us=downtime_us)))
+
+
 def find_cancellation_row(
     rows: Iterable[pb.CancellationRow],
     job: pb.Job,

@@ -86,11 +86,26 @@ class Sightings:
         first = int(np.searchsorted(self.times_us, time_us))
         return Sightings(self.times_us[first:], self.latitudes[first:], self.longitudes[first:], self.accuracies_m)
 
+    def until(self, time_us: int) -> Sightings:
+        """Return the sightings at or before ``time_us``."""
+        end = int(np.searchsorted(self.times_us, time_us, "right"))
+        return Sightings(self.times_us[:end], self.latitudes[:end], self.longitudes[:end], self.accuracies_m)
+
     def without_rough(self) -> Sightings:
         """Return only the sightings that are accurate enough for dispatch."""
         rough_us = [time_us for time_us, metres in self.accuracies_m.items() if metres == inf]
         rows = ~np.isin(self.times_us, rough_us)
         return Sightings(self.times_us[rows], self.latitudes[rows], self.longitudes[rows], self.accuracies_m)
+
+    def merge(self, other: Sightings) -> Sightings:
+        """Return the sightings of both in chronological order, with one for each time."""
+        times_us, rows = np.unique(np.concatenate([self.times_us, other.times_us]), return_index=True)
+        return Sightings(
+            times_us,
+            np.concatenate([self.latitudes, other.latitudes])[rows],
+            np.concatenate([self.longitudes, other.longitudes])[rows],
+            {**other.accuracies_m, **self.accuracies_m},
+        )
 
     def with_position(self, time_us: int, latitude: float, longitude: float) -> Sightings:
         """Return a copy with a new sighting inserted in chronological order."""

@@ -8,7 +8,7 @@ from tests.support.money.day import Day
 from tests.support.money.tables import read_cases, read_results
 
 FOLDER = Path(__file__).parent
-PATHS = sorted(FOLDER.glob("*.md"))
+PATHS = [*sorted(FOLDER.glob("*.md")), FOLDER.parents[1] / "docs/concepts/pay.md"]
 CASES = [pytest.param(case, id=f"{path.stem}: {case.title}") for path in PATHS for case in read_cases(path)]
 
 

@@ -54,7 +54,12 @@ class PhoneBench(MarketHarness):
         self.market.use_roads(self.roads)
         self._fix: PositionUpdate | None = None
         self.market.enable_gps_checks(
-            Phones(lambda _: self._trail.get_sightings(1), self._positions_e7, lambda _: self._fix)
+            Phones(
+                lambda _: self._trail.get_sightings(1),
+                self._positions_e7,
+                lambda _: self._fix,
+                track=lambda _: self._trail.get_track(1),
+            )
         )
 
     def restart_as_planned(self) -> None:

@@ -46,7 +46,7 @@ def record(host: MarketHost, opening: list[pb.Event], start_us: int) -> Record:
     for name in POSITION_METHODS:
         setattr(host.memory.live_positions, name, _keeping(name, getattr(host.memory.live_positions, name), kept))
     phones = host.positions.phones
-    for name in ("trail", "positions_e7", "seen"):
+    for name in ("trail", "positions_e7", "seen", "track"):
         setattr(phones, name, _keeping(name, getattr(phones, name), kept))
     market = host.market
     scheduler = host.memory.scheduler
@@ -136,7 +136,7 @@ def events_offline(kept: Record) -> list[pb.Event]:
     scheduler = Scheduler(market, kept.start_us)
     market.apply(kept.opening)
     positions: Any = RecordedPositions(kept)
-    market.enable_gps_checks(Phones(positions.trail, positions.positions_e7, positions.seen))
+    market.enable_gps_checks(Phones(positions.trail, positions.positions_e7, positions.seen, track=positions.track))
     made: list[pb.Event] = []
     opened: Round | None = None
 

@@ -17,6 +17,7 @@ def save_clock(courier_id: str, clock: Clock) -> pb.CourierClock:
         period_start=timestamp(clock.period_start_us),
         period_us=clock.period_us,
         unpaid=map(save_outage, clock.unpaid),
+        step_us=clock.step_us,
         gaps=map(save_outage, clock.gaps),
         trip_metres=clock.trip_metres,
         away_us=clock.away_us,
@@ -64,6 +65,7 @@ def restore_clock(record: pb.CourierClock) -> Clock:
         away_us=record.away_us,
         saved_away_us=duration_us(record.saved_away) if record.HasField("saved_away") else None,
         unpaid=list(map(restore_outage, record.unpaid)),
+        step_us=record.step_us,
         gaps=list(map(restore_outage, record.gaps)),
         floor_tally=FloorTally.restore(record),
     )

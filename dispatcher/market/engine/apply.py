@@ -16,7 +16,7 @@ from dispatcher.market.couriers import apply as couriers
 from dispatcher.market.jobs import apply as jobs
 from dispatcher.market.operations import apply as operations
 from dispatcher.market.payments import apply as payments
-from dispatcher.market.payments.downtime import JOB_STEPS, cover_downtime
+from dispatcher.market.payments.downtime import WORK_EVENTS, count_downtime
 from dispatcher.market.people import apply as people
 from dispatcher.market.ratings import apply as ratings
 from dispatcher.market.reservations import apply as reservations
@@ -59,8 +59,8 @@ def apply(state: MarketState, event: Event) -> None:
     if event.HasField("request") and event.request.call_key:
         state.requests.add(event.request, body, state.time_us, sequence)
 
-    if body in JOB_STEPS and state.outages.recent:
-        cover_downtime(state, event)
+    if body in WORK_EVENTS and state.outages.recent:
+        count_downtime(state, event, body)
 
     # Apply the odometer reading first, because it depends on ``unchecked_metres``, which is reset when a job ends.
     if body in _WITH_ODOMETER:

@@ -19,7 +19,7 @@ from dispatcher.market.job_model.lifecycle import NO_CAPACITY
 from dispatcher.market.job_model.loads import find_last_handover, has_load
 from dispatcher.market.job_model.schedule import Visit
 from dispatcher.market.job_model.stops import FIRST, LAST, StopKey, end_stop, get_stop, reach_last_stop
-from dispatcher.market.payments.settlement import JobEnding, holds_expenses
+from dispatcher.market.payments.verification import JobEnding, holds_expenses
 from dispatcher.market.shared.conduct import record_conduct
 from dispatcher.market.shared.updates import (
     add_earnings,

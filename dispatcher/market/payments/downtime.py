@@ -1,41 +1,23 @@
-"""Leave downtime out of waiting charges and pay floors, except where the times of a courier's steps cover it.
+"""Decide how much of the server's downtime counts as work.
 
-A step with a time from the phone or from an operator shows that the work went on from the job's previous step until
-then. A step without one may have happened at any time during the outage, so that downtime counts for nothing.
-A courier may also have put the phone away until the service was back, so a later time covers only a short outage.
+Between two steps of a courier with a job, downtime counts for at most MAX_DOWNTIME_US plus the planned trip, because
+they may have gone home. Idle downtime never counts, and clients never pay for downtime.
 """
 
-from collections.abc import Iterable
+from itertools import pairwise
 
 from dispatcher.core.events import event_body
 from dispatcher.core.intervals import Interval, cut_out
-from dispatcher.core.times import MINUTE_US, duration_us, tap_us, timestamp_us
+from dispatcher.core.times import HOUR_US, duration_us, event_occurred_us, timestamp_us
 from dispatcher.market.job_model.loads import get_previous_step_us
 from dispatcher.market.state.market import MarketState
 from gig.v1 import pb
 
-# The events for the steps of a job, which can cover downtime.
-JOB_STEPS = frozenset(
-    {
-        "courier_arrived",
-        "job_picked_up",
-        "stop_reported",
-        "job_completed",
-        "job_failed",
-        "job_cancelled",
-        "job_released",
-    }
-)
-# A step after an outage covers it if no more of it than this, plus the planned trip, followed the previous step.
-MAX_STEP_DELAY_US = 60 * MINUTE_US
-
-
-def get_covered_until_us(occurred: pb.Occurred, report_us: int) -> int:
-    """Return the time that was given for a step, before any bound moved it, or 0 if none was."""
-    if occurred.by_operator:
-        at_us = timestamp_us(occurred.time)
-        return at_us if at_us < report_us else 0
-    return tap_us(occurred, report_us) if occurred.HasField("reported_time") else 0
+MAX_DOWNTIME_US = HOUR_US
+# A courier's steps, after each of which downtime can count again.
+_STEPS = frozenset({"courier_arrived", "job_picked_up", "stop_reported", "job_completed", "job_failed"})
+# The events up to which a courier's work goes on.
+WORK_EVENTS = _STEPS | {"offer_answered", "job_cancelled", "job_released", "job_handed_over", "courier_offline"}
 
 
 def add_unpaid(state: MarketState, outage: Interval) -> None:
@@ -47,30 +29,52 @@ def add_unpaid(state: MarketState, outage: Interval) -> None:
             clock.unpaid = [*cut_out(clock.unpaid, 0, min(map(timestamp_us, times))), outage]
 
 
-def remove_covered(unpaid: Iterable[Interval], job: pb.Job, previous_us: int, until_us: int) -> list[Interval]:
-    """Return the downtime that is left after a job's step at ``until_us``, which follows one at ``previous_us``."""
-    max_gap_us = MAX_STEP_DELAY_US + duration_us(job.trip_duration)
-    left = []
-    for outage in unpaid:
-        start_us, end_us = outage
-        is_too_long = end_us <= until_us and end_us - max(start_us, previous_us) > max_gap_us
-        left += [outage] if is_too_long else cut_out([outage], previous_us, until_us)
-    return left
+def _find_cap_us(state: MarketState, step_us: int, jobs: list[pb.Job]) -> int:
+    """Return the time at which the downtime since a step stops counting. The longest of the jobs sets the limit."""
+    return state.outages.add_downtime(step_us, MAX_DOWNTIME_US + max(duration_us(job.trip_duration) for job in jobs))
 
 
-def list_unpaid(state: MarketState, job: pb.Job, covered_until_us: int = 0) -> list[Interval]:
-    """Return the downtime that does not count for a job's courier, if the job's next step covers it up to a time."""
-    clock = state.clocks.get(job.courier_id)
-    if clock is None or not clock.unpaid:
+def measure_unpaid_wait_us(state: MarketState, job: pb.Job, arrived_us: int, from_us: int, until_us: int) -> int:
+    """Return the downtime that does not count in a part of the wait that began at ``arrived_us``."""
+    if not state.outages.recent:
+        return 0
+    return state.outages.measure_downtime_us(max(from_us, _find_cap_us(state, arrived_us, [job])), until_us)
+
+
+def list_unpaid(state: MarketState, courier_id: str, until_us: int) -> list[Interval]:
+    """Return the downtime that does not count for a courier, if they keep their jobs until a time."""
+    clock = state.clocks[courier_id]
+    if not clock.unpaid:
         return []
-    return remove_covered(clock.unpaid, job, get_previous_step_us(job), covered_until_us)
+
+    jobs = [state.jobs[job_id] for job_id in state.couriers[courier_id].job_ids]
+    steps_us = [step_us for step_us in map(get_previous_step_us, jobs) if step_us <= until_us]
+    if not steps_us:
+        return clock.unpaid
+
+    step_us = max(*steps_us, clock.step_us if clock.step_us <= until_us else 0)
+    return cut_out(clock.unpaid, step_us, min(until_us, _find_cap_us(state, step_us, jobs)))
 
 
-def cover_downtime(state: MarketState, event: pb.Event) -> None:
-    """Record the downtime that one of JOB_STEPS covers, before the event's own handler advances the courier's clock."""
-    step = event_body(event)
-    clock = state.clocks.get(step.courier_id)
-    if clock is not None and clock.unpaid:
-        covered_until_us = get_covered_until_us(step.occurred, state.time_us)
-        unpaid = list_unpaid(state, state.jobs[step.job_id], covered_until_us)
-        clock.reduce_unpaid(state.couriers[step.courier_id].state, unpaid)
+def list_unpaid_after_reports(state: MarketState, part: pb.Job, end_us: int) -> list[Interval]:
+    """Return the downtime that does not count for a courier, once their part of a job has the steps reported late."""
+    times = (part.assign_time, *(time for stop in part.stops for time in (stop.arrive_time, stop.end_time)))
+    steps_us = sorted(step_us for step_us in map(timestamp_us, times) if 0 < step_us < end_us)
+
+    unpaid = state.clocks[part.courier_id].unpaid
+    for step_us, next_us in pairwise([*steps_us, end_us]):
+        unpaid = cut_out(unpaid, step_us, min(next_us, _find_cap_us(state, step_us, [part])))
+    return unpaid
+
+
+def count_downtime(state: MarketState, event: pb.Event, kind: str) -> None:
+    """Count the downtime before one of WORK_EVENTS. Call this before its handler advances the courier's clock."""
+    courier_id = event_body(event).courier_id
+    clock = state.clocks.get(courier_id)
+    if clock is None or not clock.unpaid:
+        return
+
+    at_us = event_occurred_us(event, kind)
+    clock.reduce_unpaid(state.couriers[courier_id].state, list_unpaid(state, courier_id, at_us))
+    if kind in _STEPS and state.couriers[courier_id].job_ids[1:]:  # the step's own job may end, and forget it
+        clock.step_us = max(clock.step_us, at_us)

@@ -6,7 +6,6 @@ ending can therefore forget a floor, and a shift that ends in the same decision 
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from itertools import pairwise
 
 from dispatcher.core.events import event_body
 from dispatcher.core.ids import new_id
@@ -16,10 +15,10 @@ from dispatcher.core.times import LATEST_US, duration, duration_us, occurred_us,
 from dispatcher.ledger import journal
 from dispatcher.ledger.settled_floors import compute_correction_top_up
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.loads import extract_courier_part, get_previous_step_us, has_load
+from dispatcher.market.job_model.loads import extract_courier_part, has_load
 from dispatcher.market.job_model.stops import FIRST, end_stop
 from dispatcher.market.payments.counted_work import Stint, WorkCounter, recount
-from dispatcher.market.payments.downtime import JOB_STEPS, get_covered_until_us, list_unpaid, remove_covered
+from dispatcher.market.payments.downtime import list_unpaid, list_unpaid_after_reports
 from dispatcher.market.payments.evidence import has_stood_still
 from dispatcher.market.payments.wages import is_paid_per_job
 from dispatcher.market.shared.updates import Ending
@@ -44,7 +43,7 @@ def apply_floors(state: MarketState, events: Sequence[pb.Event], now_us: int) ->
                 _top_up_job(state, event, events, counters, now_us)
                 job_pay[body.courier_id] += journal.sum_earnings_with_held(body.postings, body.courier_id)
             case pb.CourierOffline() if not state.is_hourly(body.courier_id):
-                _top_up_shift(state, event, events, job_pay[body.courier_id], now_us)
+                _top_up_shift(state, event, job_pay[body.courier_id], now_us)
             case pb.PeriodSettled():
                 _top_up_period(state, event, now_us)
             case pb.OperatorActed() if body.HasField("work_time"):
@@ -77,14 +76,23 @@ def _top_up_job(
     work.waives_minimum = work.is_forfeited or not (stint.has_load or has_arrived)
 
     if courier_id not in counters:
-        counters[courier_id] = WorkCounter(state, courier_id, measure_last_leg(state, event))
-    counters[courier_id].count(work, stint, sorted({floor.counts for floor in terms}))
+        counters[courier_id] = WorkCounter(state, stint, measure_last_leg(state, event))
+    kinds = sorted({floor.counts for floor in terms})
+    if work.is_forfeited and getattr(body, "came_no_nearer", False):
+        on_appeal = copy_message(work)
+        on_appeal.is_forfeited = False
+        counters[courier_id].count(on_appeal, stint, kinds)
+        _build_top_up(state, on_appeal, floors.JOB, 0)
+        work.forfeited_minor_units = on_appeal.due_minor_units
+
+    counters[courier_id].count(work, stint, kinds)
     interrupted = state.incidents.find_interrupted(job.job_id, courier_id)
     if interrupted and isinstance(body, pb.JobReleased | pb.JobHandedOver):  # other endings deduct an advance
         work.carried_minor_units += interrupted.advance_minor_units
 
     earned = journal.sum_earnings_with_held(body.postings, courier_id)
     top_up = _post_top_up(state, event, floors.JOB, earned + work.carried_minor_units)
+    _mark_highest_span(state, work, terms)
     counters[courier_id].finish(job.job_id, work)
 
     if top_up and isinstance(body, pb.JobReleased) and not body.decision_id:
@@ -92,6 +100,18 @@ def _top_up_job(
     if top_up and rebilled:  # that event replaces the job, including its totals
         rebilled.job.money.pay_minor_units += top_up
         rebilled.job.money.platform_minor_units -= top_up
+
+
+def _mark_highest_span(state: MarketState, work: pb.FloorWork, terms: Sequence[floors.Terms]) -> None:
+    """Mark the kind of work that gave a job's floor, if another job could count the same minutes as the other kind."""
+    job_floors = floors.list_floors_settled_by(floors.JOB, *state.policies_since(work.first_policy_version))
+    if work.spans and len({floor.counts for floor in job_floors}) > 1:
+        amounts = floors.read_work(work)
+
+        def compute_due(span: pb.CountedSpan) -> int:
+            return floors.compute_highest_floor((floor for floor in terms if floor.counts == span.counts), amounts)
+
+        max(work.spans, key=compute_due).sets_floor = True
 
 
 def _find_drafted_job(state: MarketState, job_id: str, events: Iterable[pb.Event]) -> pb.Job:
@@ -119,7 +139,7 @@ def _earns_nothing(state: MarketState, job: pb.Job, body: Ending, now_us: int) -
 def _build_stint(state: MarketState, job: pb.Job, body: Ending, now_us: int) -> Stint:
     part = extract_courier_part(job)
     end_us = occurred_us(body, now_us)
-    unpaid = list_unpaid(state, job, get_covered_until_us(body.occurred, now_us))
+    unpaid = list_unpaid(state, body.courier_id, end_us)
     if isinstance(body, pb.JobCompleted) or (isinstance(body, pb.JobFailed) and body.returned):
         return Stint(part, end_us, has_load=True, trip_metres=part.trip_distance_metres, unpaid=unpaid)
 
@@ -172,10 +192,23 @@ def keep_top_up(state: MarketState, logged: pb.Event, earned: int, until_us: int
     return pb.PriceLine(kind=TOP_UP, minor_units=shortfall, why=journal.CORRECTION) if shortfall > 0 else None
 
 
+def find_replaced_top_up(job: pb.Job, history: Sequence[pb.Event]) -> int:
+    """Return the top-up that a finished job's courier got when it was taken from them. Its new floor replaces that."""
+    assigned_us = timestamp_us(extract_courier_part(job).assign_time)
+    logged = find_logged_floor(history, job.courier_id, assigned_us, timestamp_us(job.end_time)) or pb.Event()
+    legs = logged.job_released.postings.legs
+    return sum(
+        leg.minor_units for leg in legs if leg.account == journal.COURIER and leg.line == TOP_UP and not leg.held
+    )
+
+
 def rebuild_top_up(
-    state: MarketState, job: pb.Job, end_us: int, earned: int, history: Sequence[pb.Event]
+    state: MarketState, job: pb.Job, end_us: int, earned: int, history: Sequence[pb.Event], replaced: int = 0
 ) -> tuple[pb.PriceLine | None, pb.FloorWork | None]:
-    """Return the top-up and the counted work for the last part of a job, which its courier finished at ``end_us``."""
+    """Return the top-up and the counted work for the last part of a job, which its courier finished at ``end_us``.
+
+    ``replaced`` is an earlier top-up for that part which is being taken back.
+    """
     terms = state.job_floors(job)
     if not terms or job.courier_id not in state.clocks:
         return None, None
@@ -184,24 +217,19 @@ def rebuild_top_up(
     logged = find_logged_floor(history, job.courier_id, timestamp_us(part.assign_time), end_us) or pb.Event()
     work = _begin_job_work(state, job)
     work.carried_minor_units = logged.floor.carried_minor_units
-    work.carried_minor_units += journal.sum_earnings_with_held(logged.job_released.postings, job.courier_id)
+    work.carried_minor_units += journal.sum_earnings_with_held(logged.job_released.postings, job.courier_id) - replaced
 
-    clock = state.clocks[job.courier_id]
-    reports = (report for event in history for report in event.work_reported_late.reports)
-    covered_us = [timestamp_us(one.time) for one in reports if one.is_timed and one.courier_id == job.courier_id]
-    unpaid = clock.unpaid
-    for previous_us, until_us in pairwise([0, *sorted(covered_us)]):
-        unpaid = remove_covered(unpaid, job, previous_us, until_us)
+    unpaid = list_unpaid_after_reports(state, part, end_us)
     stint = Stint(part, end_us, has_load=True, trip_metres=part.trip_distance_metres, unpaid=unpaid)
     for counts in sorted({floor.counts for floor in terms}):
-        work.spans.append(recount(clock.floor_tally, stint, counts, logged.floor.spans))
+        work.spans.append(recount(state, stint, counts, logged.floor.spans))
     return _build_top_up(state, work, floors.JOB, earned + work.carried_minor_units), work
 
 
 # --- Shifts and pay periods
 
 
-def _top_up_shift(state: MarketState, event: pb.Event, events: Sequence[pb.Event], last_pay: int, now_us: int) -> None:
+def _top_up_shift(state: MarketState, event: pb.Event, last_pay: int, now_us: int) -> None:
     """Apply the highest floor of any policy in force during the shift. ``last_pay`` is for jobs that end with it.
 
     After the planned end of the shift, only time spent on jobs counts, because the courier receives no more offers.
@@ -212,12 +240,7 @@ def _top_up_shift(state: MarketState, event: pb.Event, events: Sequence[pb.Event
     if not state.shift_floors(courier.courier_id, end_us):
         return
 
-    unpaid = clock.unpaid
-    for step in (event_body(other) for other in events if other.WhichOneof("body") in JOB_STEPS):
-        if step.courier_id == courier.courier_id:
-            job = state.jobs[step.job_id]
-            unpaid = remove_covered(unpaid, job, get_previous_step_us(job), get_covered_until_us(step.occurred, now_us))
-
+    unpaid = list_unpaid(state, courier.courier_id, end_us)
     start_us = timestamp_us(courier.online_time)
     planned_us = timestamp_us(courier.shift_end) if courier.HasField("shift_end") else end_us
     worked_until_us = end_us if courier.job_ids else timestamp_us(courier.free_time)

@@ -18,6 +18,7 @@ from dispatcher.core.times import SECOND, set_time, timestamp_us
 from dispatcher.market.job_model.schedule import get_priced_legs
 from dispatcher.market.job_model.stops import get_route
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel.gps_track import JITTER_M, MAX_SPEED_MPS, build_reach, get_trail
 from dispatcher.market.travel.plans import route_metres
 from dispatcher.market.travel.whereabouts import TRAIL_GAP_US
 from dispatcher.pricing.choice import get_pay_share
@@ -32,12 +33,10 @@ from dispatcher.pricing.tariffs import (
     to_flat_rates,
     to_rates,
 )
-from geo.positions.presence import Reach, Sightings, remove_outliers
+from geo.positions.presence import Sightings
 from geo.units import Point
 from gig.v1 import pb
 
-# Movement of less than this many metres could be GPS jitter from a stationary phone.
-JITTER_M = 200
 # Each fix accounts for the time until the next one, up to this limit.
 MAX_GAP_US = 600 * SECOND
 # How often the reading advances while the phone is stationary. It has to advance because the trail drops old fixes.
@@ -46,22 +45,6 @@ STILL_US = 1800 * SECOND
 MAX_CIRCUITY = 1.5
 # GPS trails cut corners and have gaps, so pay may exceed the verified amount by up to this fraction.
 PAY_MARGIN = 0.2
-# The maximum plausible speed for a courier.
-MAX_SPEED_MPS = 40.0
-# The maximum expected error in a GPS fix.
-POSITION_ERROR_M = 300
-
-
-def build_reach(policy: pb.Policy) -> Reach:
-    """Build the model of how far a courier can plausibly travel in a given time."""
-    return Reach(MAX_SPEED_MPS, POSITION_ERROR_M, policy.travel.HasField("planar"))
-
-
-def get_trail(state: MarketState, courier_id: str, since_us: int = 0) -> Sightings:
-    """Return a courier's recent GPS fixes, minus outliers. Markets with no GPS data, such as replays, have none."""
-    if state.phones is None:
-        return Sightings.none()
-    return remove_outliers(state.phones.trail(courier_id).since(since_us), build_reach(state.policy))
 
 
 def find_nearest_position(

@@ -16,7 +16,7 @@ from dispatcher.market.couriers.shifts import end_shift
 from dispatcher.market.engine.deadline_decisions import end_period
 from dispatcher.market.engine.market import Market
 from dispatcher.market.payments.floors import apply_floors
-from dispatcher.market.payments.settlement import ENDS_STOP
+from dispatcher.market.payments.verification import ENDS_STOP
 from dispatcher.market.payments.wages import drop_job_pay, find_wage, price_shift
 from dispatcher.market.repricing.jobs import reprice_ending, reprice_floor, reprice_waiting
 from dispatcher.market.state.drafts import Drafts

@@ -182,14 +182,18 @@ def _record_hold(losses: Sequence[Loss], event: pb.Event) -> None:
 def _list_lost_shares(job_events: Sequence[pb.Event], courier_id: str, history: Iterable[pb.Event]) -> list[Loss]:
     """Return what a courier was denied for not heading to a job's pickup, less what they were paid for it afterwards.
 
-    A share that was only put on hold is not lost, because the hold has its own review and appeal.
+    That is their share of the fee, or the job's floor if it is higher. A share that was only put on hold is not
+    lost, because the hold has its own review and appeal.
     """
     losses: list[Loss] = []
     for index, event in enumerate(job_events):
         body = event_body(event)
         intervention = event.operator_acted.intervention
         if isinstance(body, pb.JobCancelled | pb.JobReleased) and body.came_no_nearer and body.courier_id == courier_id:
-            losses.append(Loss(FEE_SHARE, body, _compute_lost_share(body, job_events[:index], history)))
+            lost_floor = event.floor.forfeited_minor_units - journal.sum_earnings_with_held(body.postings, courier_id)
+            losses.append(
+                Loss(FEE_SHARE, body, max(_compute_lost_share(body, job_events[:index], history), lost_floor))
+            )
         elif isinstance(body, pb.ReviewDecided):
             _close_reversed(losses, body.review, courier_id)
         elif intervention.kind in _PAYING_KINDS and not intervention.corrected_decision_id:

@@ -126,8 +126,10 @@ def _accept(state: MarketState, courier: pb.Courier, offer: pb.Offer, event: Eve
     confirmed_us = 0 if without_round and event.HasField("driven") else timestamp_us(offer.make_time)
     driven_distance.count_leg_so_far(state, event, courier, confirmed_us)
     etas.learn_delays(state, courier, offer)
-    if state.may_have_job_floor() and not any(state.job_floors(state.jobs[job_id]) for job_id in courier.job_ids):
-        state.clocks[courier.courier_id].floor_tally.clear_metres()
+    accepted_ids = [offered_job.job_id for offered_job in offer.jobs]
+    if state.may_have_job_floor():
+        open_ids = [job_id for job_id in courier.job_ids if state.job_floors(state.jobs[job_id])]
+        state.clocks[courier.courier_id].floor_tally.begin_jobs(accepted_ids, open_ids)
 
     for offered_job in offer.jobs:
         job = get_job_for_update(state, offered_job.job_id, event)
@@ -156,7 +158,6 @@ def _accept(state: MarketState, courier: pb.Courier, offer: pb.Offer, event: Eve
             job.pay.CopyFrom(offered_job.pay)
         job.was_reserved = bool(offer.reservation_offer_id)
 
-    accepted_ids = [offered_job.job_id for offered_job in offer.jobs]
     courier.job_ids.extend(accepted_ids)
     _follow_plan(state, courier, offer, accepted_ids, ends_leg=event.HasField("driven"))
 

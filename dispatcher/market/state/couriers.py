@@ -345,8 +345,9 @@ class Clock:
     # The time away in the current shift, if it was recorded before a restart.
     saved_away_us: int | None = None
     floor_tally: FloorTally = field(default_factory=FloorTally)
-    # The downtime that counts for nothing, oldest first (see ``payments.downtime``).
+    # The downtime that counts for nothing, oldest first, and the last step after any (see ``payments.downtime``).
     unpaid: list[Interval] = field(default_factory=list)
+    step_us: int = 0
     # The shift's contact gaps, oldest first (see ``shared.contact_gaps``). One that still lasts ends at LATEST_US.
     gaps: list[Interval] = field(default_factory=list)
 

@@ -6,7 +6,7 @@ from typing import Self
 
 from dispatcher.core.intervals import Interval, measure_within
 from dispatcher.core.redaction import Erased
-from dispatcher.core.times import timestamp, timestamp_us
+from dispatcher.core.times import LATEST_US, timestamp, timestamp_us
 from dispatcher.market.state.feature import (
     FeatureState,
     TouchedRecords,
@@ -33,6 +33,9 @@ class Outages(FeatureState):
         """When the latest outage ended, or 0 if there has been none."""
         return self.recent[-1][1] if self.recent else 0
 
+    def was_down_at(self, at_us: int) -> bool:
+        return any(start_us < at_us < end_us for start_us, end_us in self.recent)
+
     def measure_uptime_us(self, from_us: int, until_us: int) -> int:
         """Return for how long the market was running between two times."""
         return max(until_us - from_us, 0) - measure_within(self.recent, from_us, until_us)
@@ -49,6 +52,15 @@ class Outages(FeatureState):
             elif at_us < end_us and start_us < from_us and uptime_us < 0:
                 at_us -= min(end_us, from_us) - start_us
         return at_us
+
+    def add_downtime(self, from_us: int, downtime_us: int) -> int:
+        """Return when the market has been down for ``downtime_us`` since a time, or LATEST_US if it has not."""
+        for start_us, end_us in self.recent:
+            at_us = max(start_us, from_us) + downtime_us
+            if at_us <= end_us:
+                return at_us
+            downtime_us -= max(end_us - max(start_us, from_us), 0)
+        return LATEST_US
 
     def save(self, saved: pb.MarketSnapshot) -> None:
         saved.outages.extend(map(save_outage, self.recent))

@@ -2,7 +2,7 @@
 
 Command handlers mark the events that end a leg. When the market first applies such an event, it measures the leg and
 stores the result in ``Event.driven``. Pay floors, statements and measures read that field, so they do not depend on
-logged positions.
+logged positions. A leg is as long as the travel model says, unless its GPS track is longer.
 """
 
 from collections.abc import Iterable
@@ -10,11 +10,13 @@ from math import dist
 
 from dispatcher.core.commands import Live
 from dispatcher.core.events import event_body
-from dispatcher.core.times import occurred_us, timestamp_us
+from dispatcher.core.times import event_occurred_us, occurred_us, timestamp_us
 from dispatcher.market.job_model.loads import find_last_handover
-from dispatcher.market.job_model.stops import HANDOVER, PICKUP, get_route, get_stop, open_stops, to_point
+from dispatcher.market.job_model.stops import FIRST, HANDOVER, LAST, PICKUP, get_route, get_stop, open_stops, to_point
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel.gps_track import get_track, measure_track_m
 from dispatcher.market.travel.plans import route_metres
+from dispatcher.market.travel.whereabouts import TRAIL_GAP_US
 from dispatcher.pricing.tariffs import BASIS_POINTS
 from geo.units import Point
 from gig.v1 import pb
@@ -22,6 +24,8 @@ from gig.v1 import pb
 Event = pb.Event
 _EARLY_ENDS = frozenset({"job_cancelled", "job_released", "job_failed"})
 _LEG_ENDS = _EARLY_ENDS | {"courier_arrived", "job_picked_up", "stop_reported", "job_completed", "job_handed_over"}
+# A GPS track counts for at most this multiple of the modelled distance, which limits what driving in circles can earn.
+MAX_DETOUR_FACTOR = 2
 
 
 def mark_legs(state: MarketState, events: list[Event], live: Live | None = None) -> None:
@@ -35,11 +39,53 @@ def mark_legs(state: MarketState, events: list[Event], live: Live | None = None)
         if kind in _LEG_ENDS:
             steps.append((event, kind))
 
+    if state.phones is not None and (state.job_rules.has_floor or state.policy_history.earlier):
+        _add_tracks(state, events)
+
     for event, kind in steps:
         event.driven.SetInParent()
         ends_early = len(steps) == 1 and kind in _EARLY_ENDS and not event.job_failed.returned
         if ends_early and live:
             _end_leg_at_phone(state, event, kind, live)
+
+
+def _add_tracks(state: MarketState, events: list[Event]) -> None:
+    """Log the GPS track since each courier's last counted position, with the first event that ends their leg."""
+    measured_ids = set()
+    for event in events:
+        kind = event.WhichOneof("body") or ""
+        if not (kind in _LEG_ENDS or event.HasField("driven")):
+            continue
+
+        courier = state.couriers.get(event_body(event).courier_id, pb.Courier())
+        jobs = [state.jobs[job_id] for job_id in courier.job_ids]
+        if not jobs or courier.courier_id in measured_ids or any(job.HasField("recorded") for job in jobs):
+            continue
+        measured_ids.add(courier.courier_id)
+
+        clock = state.clocks[courier.courier_id]
+        stop = _find_leg_end(state, event)
+        until_us = event_occurred_us(event, kind)
+        if stop is None and (len(jobs) > 1 or kind == "offer_answered"):  # the next leg begins at the logged position
+            until_us = state.columns.position_us.item(state.courier_index[courier.courier_id])
+
+        began_us = min(timestamp_us(job.assign_time) for job in jobs)
+        start = clock.position if clock.position_us >= began_us - TRAIL_GAP_US else None
+        track = get_track(state, courier.courier_id, max(clock.position_us, began_us), until_us)
+        if metres := measure_track_m(state, track, start, stop):
+            event.driven.track_metres = metres
+
+
+def _find_leg_end(state: MarketState, event: Event) -> Point | None:
+    """Return the position of the stop at which an event ends a leg, or None if it ends the leg on the way."""
+    match body := event_body(event):
+        case pb.CourierArrived() | pb.JobPickedUp():
+            return state.visits[body.job_id][FIRST].point
+        case pb.StopReported():
+            return next((visit.point for visit in state.visits[body.job_id] if visit.key.stop_id == body.stop), None)
+        case pb.JobCompleted() | pb.JobFailed(returned=True):
+            return state.visits[body.job_id][LAST].point
+    return None
 
 
 def _end_leg_at_phone(state: MarketState, event: Event, kind: str, live: Live) -> None:
@@ -94,7 +140,7 @@ def count_leg(state: MarketState, event: Event, courier: pb.Courier, end: Point,
 
     clock.add_distance(leg.metres, leg.loaded_metres)
     if state.may_have_job_floor():
-        clock.floor_tally.add_leg(leg)
+        clock.floor_tally.add_leg(leg, courier.job_ids[:], find_jobs_to_collect(courier))
     clock.position = end
     clock.position_us = at_us
 
@@ -129,7 +175,7 @@ def measure_last_leg(state: MarketState, event: Event) -> pb.DrivenLeg:
     elif state.columns.position_us.item(number) > state.clocks[body.courier_id].position_us:
         points = [state.columns.last_point(number)]
 
-    leg = pb.DrivenLeg()
+    leg = pb.DrivenLeg(track_metres=event.driven.track_metres)
     _fill_leg(state, state.couriers[body.courier_id], points, leg)
     return leg
 
@@ -143,11 +189,15 @@ def _get_next_point(state: MarketState, courier: pb.Courier) -> Point:
     return to_point(get_stop(state.jobs[stop.job_id], stop.stop_id).place.position)
 
 
+def find_jobs_to_collect(courier: pb.Courier) -> set[str]:
+    """Return the IDs of a courier's jobs that are not on board yet."""
+    return {stop.job_id for stop in courier.plan[:] if stop.purpose in (PICKUP, HANDOVER)}
+
+
 def _fill_leg(state: MarketState, courier: pb.Courier, points: Iterable[Point], leg: pb.DrivenLeg) -> None:
-    """Measure the leg from the last counted position through the points."""
+    """Measure the leg from the last counted position through the points, and add any detour that its track shows."""
     here = state.clocks[courier.courier_id].position
-    plan = courier.plan[:]
-    to_collect = {stop.job_id for stop in plan if stop.purpose in (PICKUP, HANDOVER)}
+    to_collect = find_jobs_to_collect(courier)
     is_loaded = courier.state == pb.COURIER_STATE_WITH_JOB and not to_collect.issuperset(courier.job_ids)
 
     for there in points:
@@ -159,6 +209,12 @@ def _fill_leg(state: MarketState, courier: pb.Courier, points: Iterable[Point], 
             leg.loaded_metres += metres
         here = there
         is_loaded = True
+
+    if leg.track_metres > leg.metres > 0:
+        leg.detour_metres = min(leg.track_metres, MAX_DETOUR_FACTOR * leg.metres) - leg.metres
+        leg.loaded_detour_metres = leg.detour_metres * leg.loaded_metres // leg.metres
+        leg.metres += leg.detour_metres
+        leg.loaded_metres += leg.loaded_detour_metres
 
 
 def _scale_to_recorded(

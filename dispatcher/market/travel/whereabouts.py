@@ -9,7 +9,7 @@ from math import dist, inf, isfinite
 from typing import NamedTuple
 
 from dispatcher.core.commands import PositionUpdate
-from dispatcher.core.times import SECOND, timestamp_us
+from dispatcher.core.times import LATEST_US, SECOND, timestamp_us
 from dispatcher.market.job_model.parameters import position_limit_us
 from dispatcher.market.job_model.stops import FIRST
 from dispatcher.market.state.market import MarketState
@@ -97,6 +97,11 @@ def is_at_door(state: MarketState, courier_id: str, point: Point, here: Point) -
     return locate(PositionUpdate(*here, 0, accuracy_m), area) is Whereabouts.AT
 
 
+def find_first_fix_us(state: MarketState, courier_id: str) -> int:
+    """Return the time of the oldest fix that the server has from a courier, or LATEST_US. A restart loses them all."""
+    return LATEST_US if state.phones is None else int(state.phones.trail(courier_id).times_us.min(initial=LATEST_US))
+
+
 def measure_absence_us(
     state: MarketState, job: pb.Job, stop: int, trail: Sightings, from_us: int, until_us: int
 ) -> int:
@@ -123,6 +128,12 @@ def measure_absence_us(
     if is_door and arrived_us and job.stops[FIRST].is_arrival_confirmed:
         trail = trail.since(arrived_us + 1).with_position(arrived_us, *point)
         oldest_us = 0
+    elif from_us < state.outages.resumed_us and (not is_door or state.outages.was_down_at(arrived_us or from_us)):
+        # Nobody is absent for want of the fixes that an outage lost.
+        first_fix_us = find_first_fix_us(state, job.courier_id)
+        if first_fix_us > from_us:
+            trail = trail.since(first_fix_us)
+            from_us = min(first_fix_us, state.outages.resumed_us, until_us)
 
     fix = None
     is_there = False

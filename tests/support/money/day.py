@@ -7,6 +7,7 @@ locked. Without a signal, or while the server is down, it keeps its positions an
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
+from decimal import Decimal
 from functools import cache, partial
 from typing import NamedTuple
 
@@ -38,7 +39,7 @@ POLICY = """
 extends = "plain"
 remove = ["surge"]
 tax_basis_points = 0
-travel.straight_line = { circuity = 1.0, speeds_mps = [8.3333] }
+travel.straight_line = { circuity = 1.0, speeds_mps = [8.3334] }
 couriers = { position_limit = "1800s", silence_limit = "7200s" }
 fares = [
     { kind = "JOB_KIND_RIDE", base = 400, per_km = 200, waiting_per_minute = 50 },
@@ -88,6 +89,7 @@ class Phone:
     route: np.ndarray
     is_locked: bool = False
     has_signal: bool = True
+    keeps_fixes: bool = True
     unsent_fixes: list[PositionUpdate] = field(default_factory=list)
     unsent_reports: list[Callable[[], object]] = field(default_factory=list)
     fix: PositionUpdate | None = None
@@ -105,6 +107,7 @@ class Day(MarketHarness, SimulatedPositions):
         MarketHarness.__init__(self, copy_message(build_policy(rules)))
         SimulatedPositions.__init__(self, lambda: self.market, self._read_delta)
         self.phones = {who: Phone(route) for who, route in _plan_routes(steps).items()}
+        self._positions = self
         self.job_ids: list[str] = []
         self.now = MIDNIGHT
         self._down_since_us = 0
@@ -163,7 +166,12 @@ class Day(MarketHarness, SimulatedPositions):
         self._trail = trail = PositionTrail()
         numbers = queries.numbers_by_id(self.market)
         self.market.enable_gps_checks(
-            Phones(lambda who: trail.get_sightings(numbers[who]), self._read_positions_e7, self.seen)
+            Phones(
+                lambda who: trail.get_sightings(numbers[who]),
+                self._read_positions_e7,
+                self.seen,
+                track=lambda who: trail.get_track(numbers[who]),
+            )
         )
         for who, phone in self.phones.items():
             silent_us = queries.couriers(self.market).get(who, OFFLINE).silent_since.ToMicroseconds()
@@ -192,6 +200,8 @@ class Day(MarketHarness, SimulatedPositions):
 
         phone.unsent_fixes.append(PositionUpdate(*phone.locate(self.now), self.now))
         if self._down_since_us or not phone.has_signal:
+            if not phone.keeps_fixes:
+                phone.unsent_fixes.clear()
             return
 
         phone.heard_us = self.now + (self.now == self._started_us)  # just after a restart
@@ -238,6 +248,8 @@ class Day(MarketHarness, SimulatedPositions):
         self.job_ids.append(job_id)
         kind = "JOB_KIND_RIDE" if kind == "ride" else "JOB_KIND_DELIVERY"
         self.place(job_id, f"client-{job_id}", kind=kind, pickup=parse_place(pickup), dropoff=parse_place(dropoff))
+        if queries.jobs(self.market).keys() - {job_id}:
+            self.round()  # which logs where the busy couriers are
 
     def take_job(self, who: str, kind: str, job_id: str, pickup: str, dropoff: str) -> None:
         self.order(who, kind, job_id, pickup, dropoff)
@@ -299,6 +311,7 @@ STEPS: dict[str, Callable[..., object]] = {
     r"unlocks the phone": partial(Day.set_phone, is_locked=False),
     r"loses the signal": partial(Day.set_phone, has_signal=False),
     r"regains the signal": partial(Day.set_phone, has_signal=True),
+    r"keeps no fixes": partial(Day.set_phone, keeps_fixes=False),
     rf"takes {_ORDER}": Day.take_job,
     rf"({'|'.join(REPORTS)}) (\w)(, without a time)?": Day.report,
     # Clients
@@ -309,6 +322,10 @@ STEPS: dict[str, Callable[..., object]] = {
     # The desk
     r"assigns (\w) to (\w+)": lambda day, _who, job_id, courier_id: day.desk("assign_job", job_id, courier_id),
     r"takes (\w) back": lambda day, _who, job_id: day.desk("unassign_job", job_id),
+    r"corrects the fare of (\w) to (\S+)": lambda day, _who, job_id, fare: day.desk(
+        "correct_fare", job_id, correction={"fare_minor_units": int(Decimal(fare) * 100)}
+    ),
+    r"accepts the report for (\w)": lambda day, _who, job_id: day.desk("accept_report", job_id),
     r"publishes `(.+)`": Day.publish,
     # The server
     r"(stops|crashes)": Day.stop_server,

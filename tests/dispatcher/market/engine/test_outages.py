@@ -1,4 +1,4 @@
-"""An outage costs nobody money: it is not billed or paid unless a phone's times cover it, and nobody is blamed."""
+"""Clients never pay for an outage, it counts as work between a courier's steps up to a cap, and nobody is blamed."""
 
 from typing import NamedTuple
 
@@ -22,6 +22,8 @@ from tests.support.reasons import raises_reason
 
 HOUR_S = 3600
 WEEK_S = 7 * 24 * HOUR_S
+# One hour plus the planned time for a trip of 2 km.
+CAP_S = HOUR_S + 428
 WAITING = """
 fares = [{ kind = "JOB_KIND_RIDE", base = 400, per_km = 200, waiting_per_minute = 50, waiting_free = "60s" }]
 pays = [{ kind = "JOB_KIND_RIDE", base = 200, per_km = 100, waiting_per_minute = 35, waiting_free = "60s" }]
@@ -107,17 +109,23 @@ OUTAGES = {
 
 @costly()
 @given(**OUTAGES)
-def test_timed_reports_give_the_same_fare_and_pay_with_an_outage_as_without(steps, floors, down_s, outage_s) -> None:
-    assert play(steps, floors, down_s, outage_s) == play(steps, floors, down_s, 0)
+def test_with_timed_reports_an_outage_keeps_the_pay_and_never_raises_a_fare(steps, floors, down_s, outage_s) -> None:
+    *fares, paid = play(steps, floors, down_s, outage_s)
+    *usual_fares, usual_pay = play(steps, floors, down_s, 0)
+    assert paid == usual_pay
+    assert all(fare <= usual for fare, usual in zip(fares, usual_fares, strict=True))
 
 
 @costly()
 @given(**OUTAGES)
-def test_untimed_reports_add_nothing_for_an_outage(steps, floors, down_s, outage_s) -> None:
-    assert play(steps, floors, down_s, outage_s, is_timed=False) == play(steps, floors, down_s, 0, is_timed=False)
+def test_with_untimed_reports_an_outage_changes_no_fare(steps, floors, down_s, outage_s) -> None:
+    *fares, paid = play(steps, floors, down_s, outage_s, is_timed=False)
+    *usual_fares, usual_pay = play(steps, floors, down_s, 0, is_timed=False)
+    assert fares == usual_fares
+    assert 0 <= paid - usual_pay <= min(outage_s, CAP_S) + 1
 
 
-def test_a_timed_report_does_not_cover_the_outage_before_an_untimed_one() -> None:
+def test_a_timed_report_does_not_lift_the_cap_before_an_untimed_one() -> None:
     harness = open_market(floor())
     take(harness)
     harness.progress("ARRIVED")
@@ -125,34 +133,35 @@ def test_a_timed_report_does_not_cover_the_outage_before_an_untimed_one() -> Non
     harness.progress("PICKED_UP")
     harness.wait(1000)
     harness.progress("COMPLETED", occurred_time=timestamp(harness.now))
-    assert (harness.job().fare.total.minor_units, pay(harness)) == (800, 1000)
+    assert (harness.job().fare.total.minor_units, pay(harness)) == (800, CAP_S + 1000)
 
 
-@pytest.mark.parametrize(("outage_s", "is_covered"), [(1800, True), (4 * HOUR_S, False), (WEEK_S, False)])
-def test_a_step_that_is_taken_afterwards_covers_only_a_short_outage(outage_s: int, is_covered: bool) -> None:
-    def finish(down_s: int, up_s: int) -> tuple[int, int]:
-        harness = open_market(floor())
-        take(harness)
-        harness.progress("ARRIVED")
-        harness.wait(up_s)
-        go_down(harness, down_s)
-        harness.wait(10)
-        for step in ("PICKED_UP", "COMPLETED"):
-            harness.progress(step, occurred_time=timestamp(harness.now - SECOND))
-        return harness.job().fare.total.minor_units, pay(harness)
+@pytest.mark.parametrize("is_timed", [False, True])
+@pytest.mark.parametrize("outage_s", [1800, CAP_S - 1, CAP_S + 1, 4 * HOUR_S, WEEK_S])
+def test_the_downtime_before_a_step_counts_up_to_the_cap(outage_s: int, is_timed: bool) -> None:
+    harness = open_market(floor())
+    take(harness)
+    harness.progress("ARRIVED")
+    harness.wait(110)
+    go_down(harness, outage_s)
+    harness.wait(10)
+    for step in ("PICKED_UP", "COMPLETED"):
+        harness.progress(step, occurred_time=timestamp(harness.now) if is_timed else None)
 
-    assert finish(outage_s, 100) == finish(0, 100 + outage_s * is_covered)
+    assert harness.job().trip_duration.seconds == CAP_S - HOUR_S
+    # The client pays for the minute of uptime that is not free.
+    assert (harness.job().fare.total.minor_units, pay(harness)) == (800 + 50, 120 + min(outage_s, CAP_S))
 
 
 @pytest.mark.parametrize("ending", ["client cancels", "desk cancels", "unassign"])
-def test_a_job_that_is_called_off_after_an_outage_pays_only_for_the_uptime(ending: str) -> None:
+def test_a_job_that_is_called_off_after_an_outage_pays_up_to_the_cap(ending: str) -> None:
     harness = open_market(floor())
     take(harness)
     harness.progress("ARRIVED")
     harness.wait(1000)
     go_down(harness, WEEK_S)
     end(harness, ending)
-    assert pay(harness) == 1000
+    assert pay(harness) == 1000 + CAP_S
     if ending == "client cancels":
         assert (harness.job().fault, harness.job().money.fare_minor_units) == (pb.FAULT_PLATFORM, 0)
 
@@ -161,7 +170,7 @@ def test_a_job_that_is_called_off_after_an_outage_pays_only_for_the_uptime(endin
     ("counts", "settled"), [("ONLINE", "SHIFT"), ("ONLINE", "PAY_PERIOD"), ("ENGAGED", "PAY_PERIOD")]
 )
 @pytest.mark.parametrize("is_timed", [False, True])
-def test_a_shift_or_period_floor_counts_only_the_downtime_that_a_job_covers(counts, settled, is_timed) -> None:
+def test_a_shift_or_period_floor_counts_only_the_downtime_during_a_job(counts, settled, is_timed) -> None:
     harness = open_market(floor(counts=counts, settled=settled), rules="")
     take(harness)
     harness.progress("PICKED_UP")
@@ -171,10 +180,10 @@ def test_a_shift_or_period_floor_counts_only_the_downtime_that_a_job_covers(coun
     harness.progress("COMPLETED", occurred_time=finished if is_timed else None)
     harness.do(Command(pb.GoOfflineRequest(courier_id="bo")))
     harness.wait(5 * WEEK_S)
-    assert pay(harness) == 2000 + 500 * is_timed
+    assert pay(harness) == 2000 + (500 if is_timed else CAP_S)
 
 
-def test_covered_downtime_counts_although_its_pay_period_has_been_settled() -> None:
+def test_downtime_counts_although_its_pay_period_has_been_settled() -> None:
     harness = open_market(floor(settled="PAY_PERIOD"), rules="")
     take(harness)
     harness.progress("PICKED_UP")
@@ -198,7 +207,7 @@ def test_the_measures_accrue_no_top_up_for_an_outage(settled: str) -> None:
 
 
 @pytest.mark.parametrize("is_timed", [False, True])
-def test_an_accepted_late_report_covers_the_outage_if_it_has_a_time(is_timed: bool) -> None:
+def test_an_accepted_late_report_with_a_time_ends_the_work_at_that_time(is_timed: bool) -> None:
     harness = open_market(floor())
     take(harness)
     harness.progress("PICKED_UP")
@@ -206,20 +215,24 @@ def test_an_accepted_late_report_covers_the_outage_if_it_has_a_time(is_timed: bo
     finished = timestamp(harness.now + 500 * SECOND)
     go_down(harness, WEEK_S)
     desk(harness, "cancel_job")
-    assert pay(harness) == 1000
+    assert pay(harness) == 1000 + CAP_S
 
     harness.progress("COMPLETED", occurred_time=finished if is_timed else None)
     desk(harness, "accept_report")
-    assert pay(harness) == 1000 + 500 * is_timed
+    assert pay(harness) == 1000 + (500 if is_timed else CAP_S)
 
 
-def test_an_outage_does_not_count_towards_a_no_show() -> None:
+def test_a_no_show_is_too_early_only_if_uptime_and_downtime_together_are_too_short() -> None:
     harness = open_market()
     take(harness)
     harness.progress("ARRIVED")
-    go_down(harness, HOUR_S)
+    go_down(harness, 100)
     with raises_reason("TOO_EARLY"):
         harness.progress("NO_SHOW")
+
+    go_down(harness, HOUR_S)
+    harness.progress("NO_SHOW")
+    assert (harness.job().fault, harness.job().money.fare_minor_units) == (pb.FAULT_PLATFORM, 0)
 
 
 def test_a_report_is_still_too_late_after_two_hours_of_uptime() -> None:

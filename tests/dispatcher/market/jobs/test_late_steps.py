@@ -17,8 +17,8 @@ from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.log.projections import Rows
 from dispatcher.market import Market, queries
 from dispatcher.market.couriers.snapshot import restore_clock
-from dispatcher.market.payments.odometer import build_reach
 from dispatcher.market.state.positions import Phones
+from dispatcher.market.travel.gps_track import build_reach
 from dispatcher.measures import Measures
 from dispatcher.policy.defaults import LATE_REPORT_US
 from geo.positions.presence import Sightings, find_first_possible_us

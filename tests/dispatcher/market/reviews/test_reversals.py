@@ -15,6 +15,7 @@ from dispatcher.explain.reviews import describe_option, explain_review
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.market import queries
 from gig.v1 import pb
+from tests.dispatcher.market.payments.test_floors import bench_with_job, end, pay
 from tests.dispatcher.market.payments.test_late_fees_and_expenses import reserved_until
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, UPHELD, contest, decide, decision_of
 from tests.support.kit import HERE, intervention, north, stop
@@ -360,3 +361,13 @@ def test_a_fare_is_not_reversed_and_nobody_reads_that_it_was() -> None:
     assert balance(bench, "ann") == before + 150
     assert "everse" not in option + told
     assert "You were awarded $1.50 in compensation." in told
+
+
+def test_a_courier_who_shows_that_they_had_set_off_gets_the_floor() -> None:
+    bench = bench_with_job()
+    bench.stay(720)
+    end(bench, "client cancels")
+    assert pay(bench) == 0
+
+    rule(bench, appeal(bench, find_latest(bench.log, "bo"), "bo"))
+    assert pay(bench) == 720

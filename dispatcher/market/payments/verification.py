@@ -1,11 +1,11 @@
 """Pay out the amounts that a courier's GPS data supports, and put the rest on hold.
 
-Command handlers draft events with the full amounts, and the market then passes those events through ``settle``. This
-keeps evidence checks out of the code that ends jobs and shifts.
+Command handlers draft events with the full amounts, and the market then passes those events through ``verify_pay``.
+This keeps evidence checks out of the code that ends jobs and shifts.
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from math import ceil
 
 from dispatcher.core.messages import copy_message
@@ -58,7 +58,7 @@ METER_TOLERANCE_PERCENT = 20
 JobEnding = pb.JobCompleted | pb.JobFailed | pb.JobCancelled
 
 
-def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
+def verify_pay(state: MarketState, drafts: Drafts, now_us: int) -> None:
     """Attach evidence to the drafted events, and hold any amounts that the evidence does not support.
 
     In a market without phones, such as a replay, couriers' movements are known exactly, so nothing is held.
@@ -116,28 +116,28 @@ class _Decision:
         state = self._state
         match body:
             case pb.JobReleased() if body.postings.legs:
-                return _settle_release(state, body, floor, self._get_odometer(body.courier_id), self._now_us)
+                return _verify_release(state, body, floor, self._get_odometer(body.courier_id), self._now_us)
             case pb.JobCompleted() | pb.JobFailed() | pb.JobCancelled() if body.courier_id:
                 if _is_rebilled(self.events):
-                    return self._settle_vouched(body, floor)
-                return self._settle_ending(body, floor)
+                    return self._verify_vouched(body, floor)
+                return self._verify_ending(body, floor)
             case pb.JobHandedOver():
-                return self._settle_vouched(body, floor)
+                return self._verify_vouched(body, floor)
             case pb.ExpenseAdded() if state.jobs[body.job_id].holds_expenses:
                 return _hold_late_expense(state, body)
             case pb.ReservationEnded() if not self._by_operator:
-                return _settle_reservation(state, body)
+                return _verify_reservation(state, body)
             case pb.CourierOffline() if body.top_up.minor_units or floors.ONLINE in state.job_rules.period_counts:
-                return _settle_shift(state, body, self._now_us)
+                return _verify_shift(state, body, self._now_us)
             case pb.PeriodSettled() if body.top_up.minor_units:
-                return _settle_period(state, body, self._get_odometer(body.courier_id), self._now_us)
+                return _verify_period(state, body, self._get_odometer(body.courier_id), self._now_us)
         return None
 
-    def _settle_ending(self, body: JobEnding, floor: pb.FloorWork) -> Hold:
+    def _verify_ending(self, body: JobEnding, floor: pb.FloorWork) -> Hold:
         # A simulated phone does not drive the route that a trace recorded.
         if not (body.occurred.by_operator or self._state.jobs[body.job_id].HasField("recorded")):
             odometer = self._get_odometer(body.courier_id)
-            return _settle_job(
+            return _verify_job(
                 self._state, body, floor, odometer, self._now_us, self._cash_fare, by_operator=self._by_operator
             )
 
@@ -148,7 +148,7 @@ class _Decision:
         _check_final_fare(bill, job, Finding(1.0), self._cash_fare)
         return bill.hold
 
-    def _settle_vouched(self, body: JobEnding | pb.JobHandedOver, floor: pb.FloorWork) -> Hold | None:
+    def _verify_vouched(self, body: JobEnding | pb.JobHandedOver, floor: pb.FloorWork) -> Hold | None:
         """Return the hold on the top-up of a courier whose route an operator vouches for, but not its duration."""
         if floor.due_minor_units <= floor.earned_minor_units:
             return None
@@ -241,6 +241,8 @@ class _Bill:
     pay: list[pb.PriceLine]
     charges: list[pb.PriceLine]
     hold: Hold
+    # The platform-funded pay that needs no evidence, because it is due to an outage.
+    outage_pay: int = 0
 
     @classmethod
     def from_event(cls, job: pb.Job, body: JobEnding) -> _Bill:
@@ -251,8 +253,8 @@ class _Bill:
         return cls(journal.to_price_lines(body.postings, journal.COURIER), charges, Hold(job.courier_id, job))
 
     def compute_platform_pay(self, vouched_pay: int) -> int:
-        """Return the pay that is neither covered by the client's charges nor vouched for by an operator."""
-        return max(sum_lines(self.pay) - max(sum_lines(self.charges), vouched_pay), 0)
+        """Return the pay that the client's charges, an operator's word and an outage do not account for."""
+        return max(sum_lines(self.pay) - max(sum_lines(self.charges) + self.outage_pay, vouched_pay), 0)
 
     def withhold(self, pay: int, charge: int, kind: pb.PriceLineKind.ValueType | None = None) -> bool:
         """Hold up to the given amounts, optionally from one kind of line only. Return whether anything was held."""
@@ -286,31 +288,34 @@ def _record_stop(
 
 
 def _check_waiting(state: MarketState, trail: JobTrail, body: Waiting, stop: int, at_us: int) -> None:
-    """Record the waiting charges and pay that accrued at a stop while the courier was elsewhere."""
+    """Record the waiting charges and pay that accrued at a stop while the courier was elsewhere or the server down."""
     if not (body.fare_waiting.minor_units or body.pay_waiting.minor_units):
         return
 
     job = trail.job
     record = trail.record
-    absent_us = trail.absent_us(stop, timestamp_us(get_route(job)[stop].arrive_time), at_us)
+    arrived_us = timestamp_us(get_route(job)[stop].arrive_time)
+    absent_us = trail.absent_us(stop, arrived_us, at_us)
+    if downtime_us := state.outages.measure_downtime_us(arrived_us, at_us):
+        record.downtime_pay_minor_units += _price_part(body.pay_waiting, state.pay_tariff(job), downtime_us)
 
     record.absent.CopyFrom(duration(duration_us(record.absent) + absent_us))
     if not is_ride_pickup(job, stop):  # a rider was never charged for that time
-        record.absent_fare_minor_units += _price_absence(body.fare_waiting, state.fare_tariff(job), absent_us)
-    record.absent_pay_minor_units += _price_absence(body.pay_waiting, state.pay_tariff(job), absent_us)
+        record.absent_fare_minor_units += _price_part(body.fare_waiting, state.fare_tariff(job), absent_us)
+    record.absent_pay_minor_units += _price_part(body.pay_waiting, state.pay_tariff(job), absent_us)
 
 
-def _price_absence(waiting: pb.PriceLine, tariff: pb.Tariff | None, absent_us: int) -> int:
-    """Return the part of a waiting line that accrued during the courier's absence, in minor units."""
+def _price_part(waiting: pb.PriceLine, tariff: pb.Tariff | None, part_us: int) -> int:
+    """Return how much of a waiting line accrued during a part of the wait, in minor units."""
     if tariff is None:
         return 0
 
     full_amount = get_full_line(waiting).minor_units
-    absent_amount = min(full_amount, div_round_half_up(tariff.waiting_per_minute * absent_us, 60 * SECOND))
-    return div_round_half_up(waiting.minor_units * absent_amount, max(full_amount, 1))
+    part_amount = min(full_amount, div_round_half_up(tariff.waiting_per_minute * part_us, 60 * SECOND))
+    return div_round_half_up(waiting.minor_units * part_amount, max(full_amount, 1))
 
 
-def _settle_job(
+def _verify_job(
     state: MarketState,
     body: JobEnding,
     floor: pb.FloorWork,
@@ -342,11 +347,12 @@ def _settle_job(
     is_lost = isinstance(body, pb.JobFailed) and body.by == pb.ACTOR_RULE
     until_us = timestamp_us(state.couriers[job.courier_id].silent_since) if is_lost else now_us
     trail = JobTrail(state, job, odometer, until_us)
-    finding = trail.assess(is_abandoned=isinstance(body, pb.JobFailed) and not body.returned)
+    at_us = occurred_us(body, now_us)
+    lost_share = trail.measure_lost_share(at_us) if state.outages.recent else 0.0
+    finding = trail.assess(is_abandoned=isinstance(body, pb.JobFailed) and not body.returned, lost_share=lost_share)
     body.unproven_basis_points = _to_unproven_basis_points(finding)
 
     bill = _Bill.from_event(job, body)
-    at_us = occurred_us(body, now_us)
     # HOLD_TOLERANCE is for gaps in GPS data. It must not make a false arrival at a ride's pickup worth a little.
     was_absent = is_ride_pickup(job, FIRST) and trail.record.absent_pay_minor_units > 0
     if isinstance(body, pb.JobCancelled):
@@ -358,6 +364,10 @@ def _settle_job(
     if not job.HasField("recorded"):
         _check_floor(state, bill, job, floor, finding.excess_us if by_operator else 0, now_us)
 
+    if state.outages.recent:
+        bill.outage_pay = _compute_outage_pay(state, trail, body, floor, at_us) + round(
+            lost_share * sum_lines(bill.pay)
+        )
     # Compute this after holding charges, because the platform funds the pay that a held charge would have covered.
     bill.withhold(ceil(bill.compute_platform_pay(vouched_pay) * (1 - finding.share)), 0)
 
@@ -372,7 +382,7 @@ def _settle_job(
 
     held_amount = max(sum_lines(bill.hold.pay), sum_lines(bill.hold.charges))
     if held_amount <= HOLD_TOLERANCE * finding.share * sum_lines(bill.pay) and not was_absent:
-        bill = _Bill.from_event(job, body)  # hold nothing
+        bill = replace(_Bill.from_event(job, body), outage_pay=bill.outage_pay)  # hold nothing
 
     _check_final_fare(bill, job, finding, cash_fare)
     if by_operator:
@@ -382,14 +392,33 @@ def _settle_job(
     return bill.hold
 
 
-def _settle_release(
+def _compute_outage_pay(state: MarketState, trail: JobTrail, body: JobEnding, floor: pb.FloorWork, at_us: int) -> int:
+    """Return what the platform pays for a job's downtime: waiting, a fee that the client is spared, and the floor."""
+    amount = trail.record.downtime_pay_minor_units
+    arrived_us = timestamp_us(trail.job.stops[FIRST].arrive_time)
+    if isinstance(body, pb.JobCancelled) and arrived_us and state.outages.measure_downtime_us(arrived_us, at_us):
+        lines = journal.to_price_lines(body.postings, journal.COURIER)
+        amount += sum_lines(line for line in lines if line.kind != TOP_UP)
+
+    if floor.due_minor_units > floor.earned_minor_units and any(
+        span.HasField("counted_downtime") for span in floor.spans
+    ):
+        uptime = {
+            span.counts: (max(duration_us(span.time) - duration_us(span.counted_downtime), 0), span.metres)
+            for span in floor.spans
+        }
+        amount += floor.due_minor_units - floors.compute_highest_floor(list_terms(state, floor, floors.JOB), uptime)
+    return amount
+
+
+def _verify_release(
     state: MarketState, body: pb.JobReleased, floor: pb.FloorWork, odometer: Odometer, now_us: int
 ) -> Hold:
     """Return the amounts to hold for a postponed or reassigned job, treating it as if the client had cancelled it."""
     cancelled = pb.JobCancelled(
         job_id=body.job_id, by=pb.ACTOR_CLIENT, postings=body.postings, came_no_nearer=body.came_no_nearer
     )
-    hold = _settle_job(state, cancelled, floor, odometer, now_us, 0, by_operator=False)
+    hold = _verify_job(state, cancelled, floor, odometer, now_us, 0, by_operator=False)
     body.unproven_basis_points = cancelled.unproven_basis_points
     body.odometer.CopyFrom(cancelled.odometer)
     return hold
@@ -526,7 +555,7 @@ def _hold_late_expense(state: MarketState, body: pb.ExpenseAdded) -> Hold:
     return Hold(body.courier_id, state.jobs[body.job_id], pay=lines, charges=lines, facts=[fact])
 
 
-def _settle_reservation(state: MarketState, body: pb.ReservationEnded) -> Hold:
+def _verify_reservation(state: MarketState, body: pb.ReservationEnded) -> Hold:
     """Return a hold on the part of a reservation's compensation that the client does not pay for."""
     pay = journal.to_price_lines(body.postings, journal.COURIER)
     charges = journal.to_price_lines(body.postings, journal.CLIENT)
@@ -543,7 +572,7 @@ def _to_unproven_basis_points(finding: Finding) -> int:
 # --- Pay floors for shifts and pay periods
 
 
-def _settle_shift(state: MarketState, body: pb.CourierOffline, now_us: int) -> Hold:
+def _verify_shift(state: MarketState, body: pb.CourierOffline, now_us: int) -> Hold:
     """Return a hold on the part of the hourly floor that accrued while the courier was away."""
     courier_id = body.courier_id
     online_us = state.clocks[courier_id].measure_online_us(timestamp_us(state.couriers[courier_id].online_time), now_us)
@@ -557,7 +586,7 @@ def _settle_shift(state: MarketState, body: pb.CourierOffline, now_us: int) -> H
     return _build_floor_hold(body, due, supported, pb.PLAUSIBILITY_CHECK_ONLINE_TIME, away_us)
 
 
-def _settle_period(state: MarketState, body: pb.PeriodSettled, odometer: Odometer, now_us: int) -> Hold:
+def _verify_period(state: MarketState, body: pb.PeriodSettled, odometer: Odometer, now_us: int) -> Hold:
     """Return a hold on the part of a pay period's floor that the evidence does not support."""
     courier = state.couriers[body.courier_id]
     clock = state.clocks[body.courier_id]
