@@ -76,7 +76,7 @@ messages: setup
 # Report test coverage for geo, ratings, matching, payments, pricing and the ledger, including uncovered lines.
 coverage: setup
 	$(VENV)/bin/pytest --full --cov --cov-report=term-missing tests/geo tests/ratings tests/matching \
-		tests/dispatcher tests/money tests/services/worker/money
+		tests/dispatcher tests/money tests/services/worker tests/load_tests/simulation
 
 # Build the documentation site in build/site. Warnings and broken links fail the build.
 docs: setup

@@ -12,7 +12,7 @@ from pathlib import Path
 import numpy as np
 
 from dispatcher import policy
-from dispatcher.core.times import SECOND
+from dispatcher.core.times import SECOND, timestamp
 from geo.travel.models import scalar_great_circle_m
 from tests.support.kit import intervention
 from tests.support.market.operations import AGREED, BY, to
@@ -59,7 +59,7 @@ def drive(fixes: Fixes, *, is_locked: bool = False) -> tuple[int, int]:
     for fix in fixes[-1:] if is_locked else fixes[1:]:
         bench.now = start_us + round((fix[0] - fixes[0][0]) * SECOND)
         bench.move(tuple(fix[1:3]))
-    bench.progress("COMPLETED")
+    bench.progress("COMPLETED", occurred_time=timestamp(bench.now))
     return bench.job().money.pay_minor_units + bench.held(), bench.held()
 
 

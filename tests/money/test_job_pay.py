@@ -19,6 +19,13 @@ counts = "COUNTED_WORK_ENGAGED"
 settled = "SETTLED_BY_JOB"
 rates = [{ per_hour = 3600, per_km_thousandths = 50000 }]
 """
+DAILY_FLOOR = 'pay_period.length = "86400s"\n' + FLOOR.replace("BY_JOB", "BY_PAY_PERIOD")
+
+
+def end_day(minute: int) -> list[Step]:
+    """Return the steps that end the shift and skip to the end of the pay period."""
+    rows = [(0, "bo", "goes offline"), (1, "server", "stops"), (1440, "server", "starts"), (1441, "bo", "waits")]
+    return [Step(minute + after, who, None, text) for after, who, text in rows]
 
 
 def sum_pay(day: Day) -> int:
@@ -50,8 +57,10 @@ def test_a_bundle_pays_the_same_whichever_order_is_the_oldest(legs_minutes) -> N
     length=st.integers(1, 60),
     keeps_fixes=st.booleans(),
     untimed=st.sampled_from(["", ", without a time"]),
+    floor=st.sampled_from([FLOOR, DAILY_FLOOR]),
 )
-def test_an_outage_opens_no_review_and_lowers_no_pay(how, down, length, keeps_fixes, untimed) -> None:
+def test_an_outage_opens_no_review_and_lowers_no_pay(how, down, length, keeps_fixes, untimed, floor) -> None:
+    end = max(31, down + length)
     steps = [
         Step(0, "bo", HERE, "goes online"),
         Step(0, "bo", None, "waits" if keeps_fixes else "keeps no fixes"),
@@ -61,11 +70,35 @@ def test_an_outage_opens_no_review_and_lowers_no_pay(how, down, length, keeps_fi
         Step(31, "bo", north(10_000), f"drops off A{untimed}"),
         Step(down, "server", None, how),
         Step(down + length, "server", None, "starts"),
+        *end_day(end),
     ]
-    day = Day(FLOOR, sorted(steps, key=lambda step: step.minute))
+    day = Day(floor, sorted(steps, key=lambda step: step.minute))
 
     assert not queries.reviews(day.market)
-    assert sum_pay(day) == (max(31, down + length) if untimed else 31) * 60 + 10 * 50
+    assert sum_pay(day) == (end if untimed else 31) * 60 + 10 * 50
+
+
+@pytest.mark.parametrize("untimed", ["", ", without a time"])
+@pytest.mark.parametrize(("down", "up"), [(2, 9), (2, 30), (12, 30)])
+def test_a_bundle_whose_fixes_an_outage_lost_is_paid_for_each_metre_once(down, up, untimed) -> None:
+    rows = [
+        ("0:00", "bo", "0", "goes online"),
+        ("0:00", "bo", "", "keeps no fixes"),
+        ("0:00", "bo", "", "takes parcel A from km 1 to km 4"),
+        ("0:00", "bo", "", "takes parcel B from km 1 to km 0"),
+        *(("0:04", "bo", "1", f"picks up {job}{untimed}") for job in "AB"),
+        ("0:15", "bo", "4", f"drops off A{untimed}"),
+        ("0:25", "bo", "0", f"drops off B{untimed}"),
+    ]
+    steps = [
+        *(Step.parse(*row) for row in rows),
+        Step(down, "server", None, "crashes"),
+        Step(up, "server", None, "starts"),
+    ]
+    day = Day(DAILY_FLOOR, sorted([*steps, *end_day(30)], key=lambda step: step.minute))
+
+    assert not queries.reviews(day.market)
+    assert sum_pay(day) == (max(25, up) if untimed else 25) * 60 + 8 * 50
 
 
 @pytest.mark.parametrize("accepted", ["AB", "BA"])

@@ -14,7 +14,7 @@ import numpy as np
 
 from dispatcher.core.commands import PositionUpdate
 from dispatcher.core.messages import copy_message
-from dispatcher.core.times import SECOND, set_time, timestamp_us
+from dispatcher.core.times import SECOND, duration_us, set_time, timestamp_us
 from dispatcher.market.job_model.schedule import get_priced_legs
 from dispatcher.market.job_model.stops import get_route
 from dispatcher.market.state.market import MarketState
@@ -133,6 +133,14 @@ class Odometer:
         reading.metres = max(reading.metres, reading.used_metres + metres)
         reading.seconds = max(reading.seconds, reading.used_seconds + seconds)
         return reading
+
+    def excuse_downtime(self, job: pb.Job, end_us: int) -> None:
+        """Add the distance that a job can have covered during outages, so that a pay period does not miss its fixes."""
+        downtime_us = self._state.outages.measure_downtime_us(timestamp_us(job.assign_time), end_us)
+        planned_m = job.trip_distance_metres * downtime_us // max(duration_us(job.trip_duration), SECOND)
+        metres = min(planned_m, job.pickup_distance_metres + job.trip_distance_metres)
+        self.reading.metres += metres
+        self.reading.used_metres += metres
 
     def has_moved(self, job: pb.Job) -> bool:
         """Return whether the courier has moved since they accepted a job."""

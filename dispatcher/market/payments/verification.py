@@ -388,6 +388,8 @@ def _verify_job(
     if by_operator:
         vouched_pay = sum_lines(line for line in bill.pay if line.kind != TOP_UP)
     _check_odometer(bill, odometer, job, vouched_pay)
+    if state.outages.recent and state.clocks[job.courier_id].period_start_us:
+        odometer.excuse_downtime(job, at_us)
     body.odometer.CopyFrom(odometer.reading)
     return bill.hold
 

@@ -7,7 +7,7 @@ a flag (see dispatcher.market.payments.holds). The courier is notified of each f
 from dispatcher.core import commands
 from dispatcher.core.exhaustive import get_enum_numbers, require_exhaustive
 from dispatcher.core.formatting import format_duration
-from dispatcher.core.times import MINUTE_US, SECOND, duration, duration_us, timestamp_us
+from dispatcher.core.times import SECOND, duration, duration_us, timestamp_us
 from dispatcher.languages import ENGLISH, N_, Language, quantities
 from dispatcher.languages.quantities import format_amount
 from dispatcher.market.job_model import lifecycle
@@ -31,8 +31,6 @@ STOP_DISTANCE = pb.PLAUSIBILITY_CHECK_STOP_DISTANCE
 SPEED = pb.PLAUSIBILITY_CHECK_SPEED
 RIDER_ON_BOARD = pb.PLAUSIBILITY_CHECK_RIDER_ON_BOARD
 INTERRUPTED_JOB = pb.PLAUSIBILITY_CHECK_INTERRUPTED_JOB
-# How long apps may take to send their waiting reports after an outage.
-RECONNECT_US = 5 * MINUTE_US
 
 _STEP_TEXTS = require_exhaustive(
     {
@@ -124,22 +122,18 @@ def find_implausible_facts(
         update = commands.PositionUpdate(*state.columns.last_point(number), logged_us)
 
     if update is not None:
-        elapsed_us = abs(at_us - update.time_us) + _measure_delay_us(state, job, at_us)
+        elapsed_us = abs(at_us - update.time_us)
+        if state.outages.recent:
+            elapsed_us += state.outages.measure_delay_us(job, at_us)
         violations += _check_reach(STOP_DISTANCE, bounds, (update.latitude, update.longitude), stop, elapsed_us)
     if step == COMPLETED and visit.rank == LAST and job.state == lifecycle.PICKED_UP:
         pickup = state.visits[job.job_id][FIRST].point
         picked_up_us = timestamp_us(job.stops[FIRST].end_time)
-        elapsed_us = max(at_us - picked_up_us, 0) + _measure_delay_us(state, job, picked_up_us)
+        elapsed_us = max(at_us - picked_up_us, 0)
+        if state.outages.recent:
+            elapsed_us += state.outages.measure_delay_us(job, picked_up_us)
         violations += _check_reach(SPEED, bounds, pickup, stop, elapsed_us)
     return violations
-
-
-def _measure_delay_us(state: MarketState, job: pb.Job, at_us: int) -> int:
-    """Return the downtime shortly before a step. An app that sends no times may have waited that long to report it."""
-    if not state.outages.recent:
-        return 0
-    since_us = max(state.outages.add_uptime(at_us, -RECONNECT_US), timestamp_us(job.assign_time))
-    return state.outages.measure_downtime_us(since_us, at_us)
 
 
 def find_implausible_return(job: pb.Job, choice: pb.Progress) -> list[pb.ImplausibleFact]:

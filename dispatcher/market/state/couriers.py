@@ -409,10 +409,13 @@ class Clock:
             return self.unchecked_us
         return self.unchecked_us + self._measure_since_counted(now_us)
 
-    def add_distance(self, metres: int, loaded_metres: int) -> None:
-        """Add ``metres`` of engaged distance, of which ``loaded_metres`` were driven with a load."""
-        self.trip_metres = saturate(self.trip_metres + loaded_metres)
+    def add_distance(self, leg: pb.DrivenLeg) -> None:
+        """Add a leg to the engaged distance. Its detour comes from GPS fixes, and so needs no other evidence."""
+        metres = leg.metres
+        self.trip_metres = saturate(self.trip_metres + leg.loaded_metres)
         self.engaged_metres = saturate(self.engaged_metres + metres)
+
+        metres -= leg.detour_metres
         self.unchecked_metres = saturate(self.unchecked_metres + metres)
         if self.odometer is not None:
             self.unshown_metres = saturate(self.unshown_metres + metres)

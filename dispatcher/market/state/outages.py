@@ -6,12 +6,15 @@ from typing import Self
 
 from dispatcher.core.intervals import Interval, measure_within
 from dispatcher.core.redaction import Erased
-from dispatcher.core.times import LATEST_US, timestamp, timestamp_us
+from dispatcher.core.times import LATEST_US, MINUTE_US, timestamp, timestamp_us
 from dispatcher.market.state.feature import (
     FeatureState,
     TouchedRecords,
 )
 from gig.v1 import pb
+
+# How long apps may take to send their waiting reports after an outage.
+RECONNECT_US = 5 * MINUTE_US
 
 
 @dataclass(slots=True, kw_only=True)
@@ -42,6 +45,11 @@ class Outages(FeatureState):
 
     def measure_downtime_us(self, from_us: int, until_us: int) -> int:
         return measure_within(self.recent, from_us, until_us)
+
+    def measure_delay_us(self, job: pb.Job, step_us: int) -> int:
+        """Return the downtime shortly before a job's step. An app that sends no times may have waited that long."""
+        since_us = max(self.add_uptime(step_us, -RECONNECT_US), timestamp_us(job.assign_time))
+        return self.measure_downtime_us(since_us, step_us)
 
     def add_uptime(self, from_us: int, uptime_us: int) -> int:
         """Return when the market has run for ``uptime_us`` since a time. If that is negative, count backwards."""

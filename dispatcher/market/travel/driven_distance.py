@@ -72,7 +72,8 @@ def _add_tracks(state: MarketState, events: list[Event]) -> None:
         began_us = min(timestamp_us(job.assign_time) for job in jobs)
         start = clock.position if clock.position_us >= began_us - TRAIL_GAP_US else None
         track = get_track(state, courier.courier_id, max(clock.position_us, began_us), until_us)
-        if metres := measure_track_m(state, track, start, stop):
+        is_timed = getattr(event_body(event), "occurred", pb.Occurred()).HasField("time")
+        if metres := measure_track_m(state, track, start, stop, is_timed=is_timed):
             event.driven.track_metres = metres
 
 
@@ -138,7 +139,8 @@ def count_leg(state: MarketState, event: Event, courier: pb.Courier, end: Point,
         unreported = [to_point(stop.place.position) for stop in stops if stop.state == pb.STOP_STATE_SERVED]
         _fill_leg(state, courier, [*unreported, end], leg)
 
-    clock.add_distance(leg.metres, leg.loaded_metres)
+    if leg.metres:
+        clock.add_distance(leg)
     if state.may_have_job_floor():
         clock.floor_tally.add_leg(leg, courier.job_ids[:], find_jobs_to_collect(courier))
     clock.position = end

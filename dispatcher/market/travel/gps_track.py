@@ -1,6 +1,6 @@
 """Read a courier's recent GPS fixes, and measure the track of a leg between two stops."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import pairwise, takewhile
 from math import dist, inf
 from typing import NamedTuple
@@ -44,7 +44,9 @@ class _Fix(NamedTuple):
     accuracy_m: float = 0.0
 
 
-def measure_track_m(state: MarketState, track: Sightings, start: Point | None, stop: Point | None) -> int:
+def measure_track_m(
+    state: MarketState, track: Sightings, start: Point | None, stop: Point | None, *, is_timed: bool
+) -> int:
     """Return the length of the straight lines between a leg's fixes that are at least JITTER_M apart.
 
     Args:
@@ -52,6 +54,7 @@ def measure_track_m(state: MarketState, track: Sightings, start: Point | None, s
         track: The usable fixes during the leg.
         start: Where the leg began, if that is known.
         stop: The stop at which it ends, if any.
+        is_timed: Whether the step that ends it has a time. If not, it may have arrived long after the courier drove on.
     """
     is_planar = state.policy.travel.HasField("planar")
 
@@ -60,6 +63,12 @@ def measure_track_m(state: MarketState, track: Sightings, start: Point | None, s
 
     rows = zip(track.times_us.tolist(), track.latitudes.tolist(), track.longitudes.tolist(), strict=True)
     fixes = [_Fix((latitude, longitude), track.accuracies_m.get(at_us, 0.0)) for at_us, latitude, longitude in rows]
+
+    fixes = _remove_spikes(fixes, measure_m)
+    if stop is not None and not is_timed:
+        arrival = next((index for index, fix in enumerate(fixes) if measure_m(stop, fix.point) < JITTER_M), len(fixes))
+        arrival += _count_falling([measure_m(stop, fix.point) for fix in fixes[arrival:]])
+        fixes = fixes[: arrival + 1]
 
     # After an early or a late tap, the way to the start and the way on from the stop belong to the adjacent legs.
     if stop is not None:
@@ -78,6 +87,18 @@ def measure_track_m(state: MarketState, track: Sightings, start: Point | None, s
             max(lines_m[-1], measure_m(before, fixes[-1].point)), measure_m(before, stop) if stop else inf
         )
     return round(sum(lines_m))
+
+
+def _remove_spikes(fixes: list[_Fix], measure_m: Callable[[Point, Point], float]) -> list[_Fix]:
+    """Return the fixes without any single one that leaps out and back, much further than the courier was moving."""
+    lines_m = [0.0, *(measure_m(first.point, second.point) for first, second in pairwise(fixes)), 0.0]
+    spikes = set()
+    for index in range(1, len(fixes) - 1):
+        before_m, out_m, back_m, after_m = lines_m[index - 1 : index + 3]
+        direct_m = measure_m(fixes[index - 1].point, fixes[index + 1].point)
+        if min(out_m, back_m) > 2 * max(before_m, direct_m, after_m):
+            spikes.add(index)
+    return [fix for index, fix in enumerate(fixes) if index not in spikes]
 
 
 def _count_falling(metres: Sequence[float]) -> int:

@@ -27,6 +27,7 @@ from dispatcher.languages import ENGLISH
 from dispatcher.policy.defaults import get_policy_time_zone
 from dispatcher.policy.document import Difference, diff_policies, list_parameters
 from dispatcher.policy.merging import find_conflicts, find_own_values, merge_policies, write_changes
+from dispatcher.policy.statutes import statutes
 from gig.client import CallError, InvalidRequest, OperatorClient
 from gig.v1 import pb
 from services.cli import options
@@ -247,10 +248,11 @@ def _reject_reset(preset: str, rows: list[Difference], currency: str, *, dry_run
     """If a preset would reset any of the market's own values, list them, and exit with an error unless in a dry run."""
     if rows:
         _show_rows(f"The preset {preset} would reset the market's own values:", rows, currency, "preset")
-        advice = f'To keep them, publish a file with them and extends = "{preset}". To reset them, add --overwrite'
+        key = "statute" if preset in statutes() else "extends"
+        advice = f'To keep them, set {key} = "{preset}" in your policy file. To reset them, add --overwrite'
         if not dry_run:
             fail(f"nothing was published. {advice}", FAILED)
-        warn(advice)
+        warn(f"without --dry-run, this preset would be rejected. {advice}")
 
 
 def _show_rows(title: str, rows: list[Difference], currency: str, source: str = "file") -> None:

@@ -4,9 +4,9 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core.commands import Command, CorrectShift
-from dispatcher.core.errors import WrongState
+from dispatcher.core.errors import DispatchError, WrongState
 from dispatcher.core.messages import copy_message
-from dispatcher.core.times import HOUR_US, timestamp
+from dispatcher.core.times import HOUR_US, duration, timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import find_decisions
 from dispatcher.explain.notice import build_short_notice, find_changed_sentences
@@ -254,3 +254,25 @@ def test_a_measure_has_the_share_of_couriers_who_are_paid_by_the_hour(couriers, 
     harness.wait(60)
     harness.place()
     assert paid_by_hour(compute_reading(harness.log)) == share
+
+
+@pytest.mark.parametrize(
+    ("start_h", "end_h", "more", "message"),
+    [
+        (-30, -1, {}, "must be in the 24 hours after the start"),
+        (3, 5, {}, "must be in the past"),
+        (-3, -2, {"breaks": duration(2 * HOUR_US)}, "must not be longer than the shift"),
+        (-1, 1, {}, "overlaps the shift"),
+        (-3, -2, {"shift_id": 999}, "999"),
+    ],
+)
+def test_an_impossible_shift_is_rejected(start_h, end_h, more, message) -> None:
+    harness = employing()
+    start, end = (timestamp(harness.now + hours * HOUR_US) for hours in (start_h, end_h))
+    harness.online()
+    harness.wait(2 * 3600)
+    shift = harness.do(OFFLINE)[-1].courier_offline.shift
+
+    asked = pb.CorrectShiftRequest(courier_id="bo", start_time=start, end_time=end, **more, **BY)
+    with pytest.raises(DispatchError, match=message):
+        harness.do(Command(CorrectShift(operator_id="olu", asked=asked, shifts=(shift,), until_us=harness.now)))
