@@ -22,7 +22,7 @@ DOWNGRADE = """
 ALTER TABLE market DROP served_time, DROP confirmed_time;
 ALTER TABLE webhook DROP job_cursor;
 DROP INDEX address_point_name;
-DROP TABLE installation;
+DROP TABLE installation, uncounted_time;
 DELETE FROM migration WHERE number >= 32
 """
 
