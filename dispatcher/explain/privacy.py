@@ -124,6 +124,7 @@ def redact_job_for_courier(job: pb.Job, courier_id: str, *, is_held: bool) -> No
             stop.ClearField("details")
         if is_removed or not is_held:
             _round_to_block(stop.place)
+            stop.ClearField("street_position")
 
     if job.courier_id not in ("", courier_id) and job.state != OFFERED:  # it has gone to another courier
         _clear(job, "courier_id", "offer_id", "pay", "money", "paid_by_hour", "superseded_hold_ids")
@@ -161,6 +162,7 @@ def redact_change_for_courier(change: pb.JobChange, *, is_held: bool) -> None:
         stop.ClearField("details")
         if not is_held:
             _round_to_block(stop.place)
+            stop.ClearField("street_position")
 
 
 def redact_closed_offer(offer: pb.Offer) -> None:

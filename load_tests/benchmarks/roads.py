@@ -22,7 +22,9 @@ from geo.travel.roads.table import RoadTable, on_sphere
 from geo.units import Floats
 from load_tests.benchmarks.generated_rounds import CENTRE, TRAVEL, Points, generate_delivery_round, generate_ride_round
 from load_tests.benchmarks.harness import Benchmark, Result, print_progress
+from load_tests.benchmarks.moving_cars import measure_moving_cars
 from load_tests.benchmarks.road_quotes import measure_quotes
+from load_tests.cities.routes import Routers
 from matching.problem import Problem
 from matching.solve.round import solve
 from services.cli.data.travel import parse_profile
@@ -54,6 +56,8 @@ def run(
     ] = 1_000,
     jobs: Annotated[int, typer.Option("--jobs", "--ends", min=1, max=2_000, help="Jobs per round.")] = 200,
     rounds: Annotated[int, typer.Option(min=1, max=100, help="Rounds of each kind, each with its own seed.")] = 20,
+    trips: Annotated[int, typer.Option(min=1, max=1_000, help="Trips that cars drive with GPS noise.")] = 400,
+    fix_every: Annotated[int, typer.Option(min=1, max=60, help="Seconds between their GPS fixes.")] = 15,
 ) -> Result:
     """Compare matching on a precomputed travel time table with straight-line estimates and exact OSRM times."""
     travel_profile = parse_profile(profile)
@@ -67,9 +71,13 @@ def run(
             prepare(source, prepared, [travel_profile], load_office().write_map_files)
             prepare_s = round(time.perf_counter() - began, 1)
 
-        return {"prepare_s": prepare_s} | _measure_city(
-            City(prepared, travel_profile), jobs, couriers, range(1, rounds + 1)
-        )
+        city = City(prepared, travel_profile)
+        result: Result = {"prepare_s": prepare_s} | _measure_city(city, jobs, couriers, range(1, rounds + 1))
+        if travel_profile is Profile.CAR:
+            print_progress("Driving cars")
+            with run_routed(install_osrm(), get_graph_path(get_network_folder(prepared), Profile.CAR)) as url:
+                result |= measure_moving_cars(city.table, Routers({Profile.CAR: url}), trips, fix_every)
+        return result
 
 
 class City:
@@ -191,5 +199,7 @@ def _write_grid_extract(path: Path) -> Path:
 
 
 BENCHMARK = Benchmark(
-    run=run, short="--jobs 50 --couriers 200 --rounds 3", missing=lambda: None if find_spec("osmium") else MISSING_EXTRA
+    run=run,
+    short="--jobs 50 --couriers 200 --rounds 3 --trips 20",
+    missing=lambda: None if find_spec("osmium") else MISSING_EXTRA,
 )

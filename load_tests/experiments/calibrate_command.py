@@ -59,10 +59,19 @@ from load_tests.experiments.days import (
 from load_tests.experiments.design import Experiment, plan_runs
 from load_tests.experiments.experiment import run_experiment
 from load_tests.experiments.floor_rates import POLICY_OPTIONS, split_options
-from load_tests.experiments.options import BehaviourName, Out, Processes, RoadsPath, TracePath, open_workers
+from load_tests.experiments.options import (
+    BehaviourName,
+    Out,
+    Processes,
+    RoadsPath,
+    TracePath,
+    WithoutRoads,
+    open_workers,
+)
 from load_tests.experiments.preparing import (
     TRACE_FOLDER,
     check_experiment,
+    check_roads_option,
     choose_behaviour,
     parse_variants,
     print_warning,
@@ -147,6 +156,7 @@ def calibrate(
     since: Since = None,
     until: Until = None,
     roads: RoadsPath = None,
+    without_roads: WithoutRoads = False,
     as_json: options.Json = False,
 ) -> None:
     """Fit tariffs, the fleet and pickup times to a trace, and report the error on held-out days.
@@ -165,6 +175,7 @@ def calibrate(
         hours_note = keep_busiest_hours(folder) if fit and not published_values else None
         trace = read_trace(folder) if hours_note else replace(read_trace(folder), tally=tally)
 
+        check_roads_option(trace, roads, without_roads=without_roads)
         if not published_values and not any(values.size for values in extract_recorded_quantities(trace).values()):
             fail(f"{path}: has no recorded waits, trips, fares or pay to compare with", FAILED)
         require_requests(trace)

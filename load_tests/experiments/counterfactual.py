@@ -18,6 +18,7 @@ from rich.table import Table
 from scipy.stats import pearsonr
 
 from dispatcher.core.errors import PolicyError
+from dispatcher.core.messages import copy_message
 from dispatcher.core.time_zones import to_local_day
 from dispatcher.core.times import timestamp_us
 from dispatcher.log.files import read_log
@@ -26,6 +27,7 @@ from dispatcher.measures.records.window import WHOLE_LOG
 from dispatcher.measures.units import Unit, format_value
 from dispatcher.policy.defaults import SIMULATED_RATING_WINDOW_S, get_policy_time_zone
 from dispatcher.policy.price_parameters import list_unevaluated
+from geo.travel.roads.table import RoadTable
 from gig.v1 import pb
 from load_tests.experiments.calibration import (
     build_errors_table,
@@ -42,9 +44,9 @@ from load_tests.experiments.floor_rates import (
     require_covered_jobs,
     use_nearest_rates,
 )
-from load_tests.experiments.options import Out, Processes, Ray, WindowText, open_workers
+from load_tests.experiments.options import Out, Processes, Ray, RoadsPath, WindowText, WithoutRoads, open_workers
 from load_tests.experiments.parameters import parse_parameter, with_values
-from load_tests.experiments.preparing import choose_behaviour, copy_trace, print_warning
+from load_tests.experiments.preparing import check_roads_option, choose_behaviour, copy_trace, print_warning, read_roads
 from load_tests.experiments.report.experiment_report import build_report_page
 from load_tests.experiments.report.headlines import describe_findings, format_headlines
 from load_tests.experiments.report.measure_rows import format_number
@@ -167,6 +169,7 @@ class Counterfactual:
         rules: The log's policy and zones. The same zones are used with the ``changed`` policy.
         matchers: The matchers that a replay is allowed to import, as "module:function".
         window: The measurement window for the log and its replays. By default, from the first request to the last.
+        roads: The road network on which both policies are simulated, if any.
 
     Raises:
         ExperimentError: One of the ``matchers`` is not used by either policy.
@@ -180,6 +183,7 @@ class Counterfactual:
     seeds: tuple[int, ...]
     matchers: tuple[str, ...] = ()
     window: Window | None = None
+    roads: RoadTable | None = None
 
     def __post_init__(self) -> None:
         unused = set(self.matchers) - {self.rules.policy.matching.matcher, self.changed.matching.matcher}
@@ -201,6 +205,9 @@ class Counterfactual:
         matcher = policy.matching.matcher
         if matcher and matcher not in self.matchers:
             raise PolicyError(f"matching.matcher: a replay imports {matcher} only if you add --matchers {matcher}")
+        if self.roads and not policy.travel.HasField("roads"):  # a server uses its roads whatever the policy says
+            policy = copy_message(policy)
+            policy.travel.roads.SetInParent()
         return Variant(label, policy, load_plugins(matcher=matcher or None))
 
 
@@ -217,6 +224,7 @@ def run_counterfactual(
         own_travel=True,
         zones=plan.rules.zones,
         window=plan.window,
+        roads=plan.roads,
     )
     findings = run_experiment(experiment, out, workers, report)
 
@@ -295,6 +303,8 @@ def counterfactual(
         typer.Option(help="Custom matcher used by the log or by either policy, as module:function."),
     ] = None,
     window: WindowText = None,
+    roads: RoadsPath = None,
+    without_roads: WithoutRoads = False,
     processes: Processes = None,
     ray: Ray = None,
     as_json: options.Json = False,
@@ -327,6 +337,7 @@ def counterfactual(
     typer.echo(f"Simulating, because repricing cannot cover {', '.join(reasons)}.", err=True)
     with exit_on_trace_error(), open_workers(processes, ray) as workers:
         folder, trace = copy_trace(log, out, "log", ReadOptions())
+        check_roads_option(trace, roads, without_roads=without_roads)
         rules = _with_matcher(rules, matchers or [])
         changed_policy = _build_changed_policy(rules, rules.policy, change, policy)
         behaviour_model = choose_behaviour(trace, behaviour)
@@ -340,6 +351,7 @@ def counterfactual(
             seeds=seed_numbers,
             matchers=tuple(matchers or ()),
             window=parse_window(window, trace, rules.policy),
+            roads=read_roads(roads),
         )
 
         if missing := plan.find_missing_plugins():

@@ -48,6 +48,9 @@ Ray = Annotated[
     ),
 ]
 Out = Annotated[Path, typer.Option(help="Output directory, created if needed. Completed replays in it are reused.")]
+WithoutRoads = Annotated[
+    bool, typer.Option("--without-roads", help="Use straight lines for the log of a market that used roads.")
+]
 RoadsPath = Annotated[
     Path | None,
     typer.Option(

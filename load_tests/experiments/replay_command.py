@@ -26,10 +26,12 @@ from load_tests.experiments.options import (
     RoadsPath,
     TracePath,
     WindowText,
+    WithoutRoads,
     open_workers,
 )
 from load_tests.experiments.preparing import (
     Conditions,
+    check_roads_option,
     copy_trace,
     get_default_policy,
     parse_variants,
@@ -167,6 +169,7 @@ def replay(
     time_zone: TimeZone = None,
     vehicles: Vehicles = None,
     roads: RoadsPath = None,
+    without_roads: WithoutRoads = False,
     logs: Logs = False,
     audit: Audited = False,
     as_json: options.Json = False,
@@ -214,6 +217,7 @@ def replay(
 
         read_options = replace(build_read_options(zones, 0, since, until), vehicles=vehicles)
         folder, trace = copy_trace(path, out, format_name, read_options, read_roads(roads))
+        check_roads_option(trace, roads, without_roads=without_roads)
         conditions = Conditions(tuple(range(1, (seeds or 1) + 1)), behaviour, logs, roads, window, audit)
         policy_variants = parse_variants(policy_texts or [get_default_policy(trace)])
         experiment = prepare_experiment(folder, trace, policy_variants, conditions)

@@ -19,19 +19,32 @@ from dispatcher.core.money import get_minor_units_per_unit
 from dispatcher.core.plugins import NO_PLUGINS, Plugins
 from dispatcher.measures import Window
 from dispatcher.measures.units import Part, Unit, format_value
+from geo.travel.roads.table import RoadTable
 from gig.v1 import pb
 from load_tests.experiments.assumptions import build_assumptions_section, format_assumptions, list_assumptions
 from load_tests.experiments.comparison import mean_of_known
 from load_tests.experiments.design import Experiment, Run, Variant, plan_runs
 from load_tests.experiments.floor_rates import find_trace_days, use_nearest_rates
-from load_tests.experiments.options import BehaviourName, Out, Processes, Ray, TracePath, WindowText, open_workers
+from load_tests.experiments.options import (
+    BehaviourName,
+    Out,
+    Processes,
+    Ray,
+    RoadsPath,
+    TracePath,
+    WindowText,
+    WithoutRoads,
+    open_workers,
+)
 from load_tests.experiments.parameters import Parameter, build_grid, format_label, parse_parameter, with_values
 from load_tests.experiments.preparing import (
     check_experiment,
+    check_roads_option,
     choose_behaviour,
     copy_trace,
     get_default_policy,
     parse_variants,
+    read_roads,
 )
 from load_tests.experiments.reactions import (
     PAY_FIELDS,
@@ -102,6 +115,7 @@ class Sweep:
     trials: int = 0
     plugins: Plugins = NO_PLUGINS
     window: Window | None = None
+    roads: RoadTable | None = None
     last_day: str = str(date.max)
 
     @property
@@ -125,6 +139,7 @@ class Sweep:
             behaviour=self.behaviour,
             seeds=self.seeds,
             window=self.window,
+            roads=self.roads,
         )
 
     def build_experiment(self, points: Sequence[dict[str, Any]]) -> Experiment:
@@ -358,6 +373,8 @@ def sweep(
     since: Since = None,
     until: Until = None,
     window: WindowText = None,
+    roads: RoadsPath = None,
+    without_roads: WithoutRoads = False,
     as_json: options.Json = False,
 ) -> None:
     """Sweep policy parameters on a recorded day, using a grid search or an optimiser (NSGA-II).
@@ -368,7 +385,9 @@ def sweep(
     """
     with exit_on_trace_error(), open_workers(processes, ray) as workers:
         parameters = tuple(parse_parameter(text) for text in vary)
-        folder, trace = copy_trace(path, out, format_name, build_read_options(zones, 0, since, until))
+        network = read_roads(roads)
+        folder, trace = copy_trace(path, out, format_name, build_read_options(zones, 0, since, until), network)
+        check_roads_option(trace, roads, without_roads=without_roads)
         (variant,) = parse_variants([policy or get_default_policy(trace)])
         behaviour_model = choose_behaviour(trace, behaviour)
         seed_numbers = tuple(range(1, seeds + 1))
@@ -381,6 +400,7 @@ def sweep(
             trials=trials,
             plugins=variant.plugins,
             window=parse_window(window, trace, variant.policy),
+            roads=network,
             last_day=find_trace_days(trace, variant.policy)[1],
         )
         if not behaviour:

@@ -57,6 +57,11 @@ def open_stops(job: pb.Job) -> list[pb.JobStop]:
     return [stop for stop in job.stops[:] if stop.state == pb.STOP_STATE_OPEN]
 
 
+def get_meeting_position(stop: pb.JobStop) -> pb.Position:
+    """Return where the client meets the courier, which is on the street if a ride's pickup is far from it."""
+    return stop.street_position if stop.HasField("street_position") else stop.place.position
+
+
 def get_stop(job: pb.Job, stop_id: int, field: str = "stop") -> pb.JobStop:
     """Return the stop with the given ID. Raise InvalidField for ``field`` if there is no such stop."""
     for stop in job.stops:
@@ -161,7 +166,10 @@ def with_route(job: pb.Job, route: Sequence[pb.JobStop]) -> pb.Job:
         if old_stops.pop(route_stop.stop_id, None) is None:
             stop.stop_id = next_id
             stop.state = pb.STOP_STATE_OPEN
+            stop.ClearField("street_position")
             next_id += 1
+        if stop.place.position != route_stop.place.position:
+            stop.ClearField("street_position")
         clear_fields(stop, get_order_fields(stop))
         stop.MergeFrom(pb.JobStop(code_seed=route_stop.code_seed, **get_order_fields(route_stop)))
 

@@ -6,10 +6,10 @@ the whole gap, as a decision that the courier can contest. Couriers on a wage ha
 
 from dispatcher.core import commands
 from dispatcher.core.times import timestamp, timestamp_us
-from dispatcher.market.job_model.parameters import idle_limit_us
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
+from dispatcher.policy.contact_limits import idle_limit_us
 from gig.v1 import pb
 
 

@@ -21,7 +21,13 @@ from dispatcher.market.job_model.stops import (
     was_reached,
 )
 from dispatcher.market.state.market import MarketState
-from dispatcher.market.travel.roads import MeasuredLeg, choose_priced_vehicle, get_priced_profile, measure_leg
+from dispatcher.market.travel.roads import (
+    MeasuredLeg,
+    choose_priced_vehicle,
+    fill_street_position,
+    get_priced_profile,
+    measure_leg,
+)
 from dispatcher.pricing.prices import Served
 from dispatcher.pricing.tariffs import MAX_JOB_AMOUNT
 from geo.travel.models import Profile
@@ -71,6 +77,8 @@ def fill_trip(state: MarketState, job: pb.Job, leaves_us: int, driven: TripProgr
     if state.roads.profiles:
         job.priced_vehicle = choose_priced_vehicle(state, job)
         profile = get_priced_profile(state.roads, job)
+        if driven is None and job.kind == pb.JOB_KIND_RIDE:
+            fill_street_position(state, job, profile)
 
     for visit in visits[len(legs) :]:
         leg = measure_leg(state, start, visit.point, profile, leaves_us, job)

@@ -10,9 +10,9 @@ from typing import NamedTuple
 
 from dispatcher.core.commands import PositionUpdate
 from dispatcher.core.times import LATEST_US, SECOND, timestamp_us
-from dispatcher.market.job_model.parameters import position_limit_us
-from dispatcher.market.job_model.stops import FIRST
+from dispatcher.market.job_model.stops import FIRST, get_route, to_point
 from dispatcher.market.state.market import MarketState
+from dispatcher.policy.contact_limits import position_limit_us
 from geo.positions.presence import Sightings
 from geo.travel.models import scalar_great_circle_m
 from geo.units import Point
@@ -75,21 +75,24 @@ def is_ride_pickup(job: pb.Job, stop: int) -> bool:
     return stop == FIRST and job.kind == pb.JOB_KIND_RIDE
 
 
-def build_stop_area(state: MarketState, point: Point, *, is_door: bool) -> Area:
-    """Return the area around a stop. With ``is_door``, it is small enough for the client to find the courier."""
+def build_stop_area(state: MarketState, stop: pb.JobStop, *, is_door: bool) -> Area:
+    """Return the area around a stop and its street. With ``is_door``, the client can find the courier within it."""
     is_planar = state.policy.travel.HasField("planar")
+    points = [to_point(stop.place.position)]
+    if stop.HasField("street_position"):
+        points.append(to_point(stop.street_position))
 
-    def measure_m(latitude: float, longitude: float) -> float:
-        return dist(point, (latitude, longitude)) if is_planar else scalar_great_circle_m(*point, latitude, longitude)
+    def measure_m(*here: float) -> float:
+        return min(dist(point, here) if is_planar else scalar_great_circle_m(*point, *here) for point in points)
 
     if is_door:
         return Area(measure_m, DOOR_SHARE * get_stop_distance_m(state), MAX_ALLOWANCE_M)
     return Area(measure_m, get_stop_distance_m(state))
 
 
-def is_at_door(state: MarketState, courier_id: str, point: Point, here: Point) -> bool:
-    """Return whether a courier's last usable position, ``here``, is within sight of a client at ``point``."""
-    area = build_stop_area(state, point, is_door=True)
+def is_at_door(state: MarketState, courier_id: str, stop: pb.JobStop, here: Point) -> bool:
+    """Return whether a courier's last usable position, ``here``, is within sight of the client at a stop."""
+    area = build_stop_area(state, stop, is_door=True)
     accuracy_m = 0.0
     if state.phones is not None and 0 < area.measure_m(*here) - area.radius_m <= area.max_allowance_m:
         trail = state.phones.trail(courier_id).without_rough()  # slow, so read it only if it matters
@@ -120,7 +123,7 @@ def measure_absence_us(
     """
     point = state.visits[job.job_id][stop].point
     is_door = is_ride_pickup(job, stop)
-    area = build_stop_area(state, point, is_door=is_door)
+    area = build_stop_area(state, get_route(job)[stop], is_door=is_door)
     oldest_us = from_us - position_limit_us(state.policy)
 
     # A restart loses the trail, but not the confirmation.

@@ -6,6 +6,7 @@ import json
 import signal
 import socket
 import struct
+from dataclasses import replace
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Annotated
@@ -16,8 +17,11 @@ import typer
 from rich.console import Console
 
 from dispatcher.core.times import SECOND
+from geo.travel.roads.files import RoadsError
 from gig.client import CallError
 from load_tests.cities.city import City, GeneratedCity
+from load_tests.cities.routes import run_routers
+from load_tests.cities.streets import StreetCity
 from load_tests.load_generator.demo.demonstration import (
     FAST_FORWARD_S,
     WARM_UP_S,
@@ -32,7 +36,7 @@ from load_tests.load_generator.people.clock import PacedClock, adapt_policy_to_s
 from load_tests.load_generator.processes.server import ServerFailed, ServerProcess, prepare_city_flags
 from load_tests.traces.manhattan_data import find_data_folder
 from services.cli import options
-from services.cli.failures import FAILED, INTERRUPTED, exit_on_error, fail
+from services.cli.failures import FAILED, INTERRUPTED, USAGE, exit_on_error, fail
 from services.runtime.clock import SharedClock
 from services.runtime.settings import Settings, resolve
 
@@ -59,7 +63,7 @@ def _new_clock(file: Path, evening: datetime, speed: float) -> PacedClock:
 
 
 def _new_server(
-    folder: Path, city: City, policy: str | None, evening: datetime, speed: float, http_address: str
+    folder: Path, city: City, policy: str | None, evening: datetime, speed: float, http_address: str, roads: Path | None
 ) -> ServerProcess:
     """Configure a server with a new market. ``policy`` is a preset name, a TOML file, or None for the city's own."""
     city_folder = folder / "demo-city"  # ``folder`` itself may contain a real market's policy and zones
@@ -68,11 +72,13 @@ def _new_server(
     changes = () if policy else QUIET_POLICY
     policy = adapt_policy_to_speed(policy or city.policy, max(speed, MIN_POLICY_SPEED), city_folder, city.name, changes)
 
-    flags = ["--market", market, "--time-zone", city.time_zone, "--http-address", http_address]
+    flags = ["--market", market, "--time-zone", city.time_zone or "UTC", "--http-address", http_address]
     flags += prepare_city_flags(city, policy, speed, city_folder / "zones.geojson")
     flags += ["--clock-file", str(folder / CLOCK_FILE), "--clock-start", evening.isoformat(), "--run-prometheus"]
     # Raise the rate limit, because a single operator sets hundreds of display names at startup.
     flags += ["--calls-per-second", "1000"]
+    if roads is not None:
+        flags += ["--roads", str(roads.absolute())]
     return ServerProcess(*flags, data_dir=folder, output=folder / "server.log")
 
 
@@ -101,6 +107,10 @@ PolicyName = Annotated[
     str | None,
     typer.Option("--policy", help="Market policy: a preset or a TOML file.", show_default="city, with no pay floor"),
 ]
+Roads = Annotated[
+    Path | None,
+    typer.Option(help="Road network from `gig travel roads`, on whose streets the demo runs.", show_default="no map"),
+]
 DataDir = Annotated[Path | None, typer.Option(help="Directory for the event log.", show_default="demo under data_dir")]
 
 
@@ -112,6 +122,7 @@ def demo(
     seed: Seed = 7,
     http_address: HttpAddress = None,
     policy: PolicyName = None,
+    roads: Roads = None,
     data_dir: DataDir = None,
     as_json: options.Json = False,
 ) -> None:
@@ -132,18 +143,19 @@ def demo(
     seconds = seconds or default_seconds
 
     rng = np.random.default_rng(seed)
-    city = _load_manhattan(rng) or GeneratedCity(rng)
+    city = _choose_city(roads, rng)
     plan = DemoSettings(
         seconds=seconds, couriers=couriers, jobs_per_minute=jobs_per_minute, seed=seed, governs=True, alone=True
     )
-    screen = Screen(console, city, plan)
     folder = (data_dir or resolve({}).data_dir / "demo").expanduser().resolve()
     evening = _find_evening(city)
-    server = _new_server(folder, city, policy, evening, speed, http_address or _choose_http_address())
+    server = _new_server(folder, city, policy, evening, speed, http_address or _choose_http_address(), roads)
 
     try:
-        result = asyncio.run(_play(screen, server, _new_clock(folder / CLOCK_FILE, evening, speed)))
-    except (ServerFailed, OSError) as error:
+        with run_routers(roads) as routers:
+            screen = Screen(console, city, replace(plan, routers=routers))
+            result = asyncio.run(_play(screen, server, _new_clock(folder / CLOCK_FILE, evening, speed)))
+    except (ServerFailed, RoadsError, OSError) as error:
         fail(str(error), FAILED)
     except CallError as error:
         fail(f"the server responded with {error.code.name}: {error}", FAILED)
@@ -198,6 +210,15 @@ def _choose_http_address() -> str:
         except OSError:
             return f"{host}:0"
     return default_address
+
+
+def _choose_city(roads: Path | None, rng: np.random.Generator) -> City:
+    if roads is None:
+        return _load_manhattan(rng) or GeneratedCity(rng)
+    try:
+        return StreetCity(roads, rng)
+    except RoadsError as error:
+        fail(f"roads: {error}", USAGE)
 
 
 def _load_manhattan(rng: np.random.Generator) -> City | None:

@@ -8,8 +8,9 @@ from dispatcher.market.job_model.stops import get_stop, to_point
 from gig.client import AsyncCourierClient, CallError
 from gig.v1 import pb
 from load_tests.cities.city import CityPoint, Traffic
+from load_tests.cities.routes import Routers
 from load_tests.load_generator.people.clock import MarketClock
-from load_tests.load_generator.people.courier import Drive
+from load_tests.load_generator.people.driving import Drive
 
 # Wall-clock seconds between location updates.
 STEP_S = 0.5
@@ -28,7 +29,8 @@ class VisitorCar:
     It polls with unary RPCs, because each courier is limited to one stream and the courier page is using it.
     """
 
-    def __init__(self, courier: AsyncCourierClient, city: Traffic) -> None:
+    def __init__(self, courier: AsyncCourierClient, city: Traffic, routers: Routers | None = None) -> None:
+        self._routers = routers
         self._courier = courier
         self._city = city
         self._drive: Drive | None = None
@@ -71,5 +73,9 @@ class VisitorCar:
             return self._drive
 
         here = to_point(work.live_position.position)
+        routers = self._routers
+        if routers and (line := routers.find_line(here, (end.latitude, end.longitude), min(routers.urls))):
+            return Drive(CityPoint(*here, key=0), end, now_s, now_s + line.duration_s, line)
+
         leg = self._city.leg(self._city.nearest(*here), self._city.nearest(end.latitude, end.longitude), now_s)
         return Drive(CityPoint(*here, key=0), end, now_s, now_s + leg.seconds)

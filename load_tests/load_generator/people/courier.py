@@ -7,6 +7,8 @@ from math import inf
 from random import gauss
 from typing import Any
 
+import numpy as np
+
 from dispatcher.core.roles import Role
 from dispatcher.core.times import SECOND, duration_us, timestamp_us
 from dispatcher.market.job_model.lifecycle import HELD
@@ -23,6 +25,7 @@ from load_tests.cities.city import CityPoint
 from load_tests.load_generator.people.audit import strip_ids
 from load_tests.load_generator.people.clients import Clients
 from load_tests.load_generator.people.clock import MarketClock
+from load_tests.load_generator.people.driving import Drive, RoadDriver
 from load_tests.load_generator.people.run_context import RunContext
 from load_tests.random_streams import hash_name
 from load_tests.simulation.behaviour import choices
@@ -46,28 +49,6 @@ NOISE_DEGREES = 3e-5
 CRUISE_DEGREES = 0.02
 # Rejection reasons that indicate a lost race, for example against a client's cancellation.
 RACE_REASONS = ("OFFER_WITHDRAWN", "OFFER_TAKEN", "JOB_ENDED")
-
-
-@dataclass(slots=True)
-class Drive:
-    """A drive between two points, with start and end times in market seconds."""
-
-    start: CityPoint
-    end: CityPoint
-    from_s: float
-    until_s: float
-
-    def position_at(self, now_s: float) -> tuple[float, float]:
-        """Return the position at ``now_s``, interpolated linearly between the two points."""
-        share = 1.0
-        if self.until_s > self.from_s:
-            share = (now_s - self.from_s) / (self.until_s - self.from_s)
-            share = min(max(share, 0.0), 1.0)
-
-        return (
-            self.start.latitude + share * (self.end.latitude - self.start.latitude),
-            self.start.longitude + share * (self.end.longitude - self.start.longitude),
-        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -114,6 +95,10 @@ class CourierApp:
         self._stream = CourierStream(self._connection, shift.courier_id, self, Outbox(), run.clock.unix_s)
         self._record = StreamRecord(run, shift.courier_id)
         self._drive = Drive(shift.home, shift.home, 0.0, 0.0)
+        self._on_roads: RoadDriver | None = None
+        if run.routers is not None:
+            rng = np.random.default_rng([run.population.seed, hash_name(shift.courier_id)])
+            self._on_roads = RoadDriver(run.routers, shift.profile.vehicle_type, pace, rng)
         self._positions = PositionBatch()
         self._uploaded_s = 0.0
         # The market second at which the courier last became free.
@@ -210,7 +195,11 @@ class CourierApp:
             return
 
         latitude, longitude = self._drive.position_at(now_s)
-        if self._run.is_rush_hour:
+        if self._on_roads:
+            latitude, longitude = self._on_roads.take_fix((latitude, longitude))
+            if not self._on_roads.parks:
+                self._cruise(now_s)
+        elif self._run.is_rush_hour:
             self._cruise(now_s)
             latitude = gauss(latitude, NOISE_DEGREES)
             longitude = gauss(longitude, NOISE_DEGREES)
@@ -227,9 +216,17 @@ class CourierApp:
 
         run = self._run
         start = self._drive.end
-        end = run.city.nearest(gauss(start.latitude, CRUISE_DEGREES), gauss(start.longitude, CRUISE_DEGREES))
-        seconds = run.city.leg(start, end, run.to_day_us(now_s) / SECOND).seconds
-        self._drive = Drive(start, end, now_s, now_s + seconds * run.population.pace)
+        if not self._on_roads:
+            end = run.city.nearest(gauss(start.latitude, CRUISE_DEGREES), gauss(start.longitude, CRUISE_DEGREES))
+            seconds = run.city.leg(start, end, run.to_day_us(now_s) / SECOND).seconds
+            self._drive = Drive(start, end, now_s, now_s + seconds * run.population.pace)
+            return
+
+        # Stay around the start of the shift, because a random walk would drift to the edge of the map.
+        home = self._shift.home
+        end = run.city.nearest(*(gauss(degrees, CRUISE_DEGREES / 2) for degrees in (home.latitude, home.longitude)))
+        if line := self._on_roads.find_line(self._drive, end, now_s):
+            self._drive = Drive(start, end, now_s, now_s + line.duration_s * run.population.pace, line)
 
     def _upload_positions(self) -> None:
         batch = self._positions.to_message()
@@ -494,6 +491,9 @@ class CourierApp:
         if not self._is_next(stop) or self._find_stop(stop) is None:
             return
 
+        if self._on_roads:  # like the courier page, which takes a fix for each step
+            self.send_position(self._run.clock.seconds())
+
         self._plan_changed.clear()
         # Omit the stop ID for the first and last stops, because the log check expects job-level steps there.
         is_first_or_last = stop.purpose == PICKUP or stop.stop_id == self._jobs[stop.job_id].stops[LAST].stop_id
@@ -509,7 +509,7 @@ class CourierApp:
     async def _drive_to(self, end: CityPoint, stop: pb.PlanStop | None = None, request: Request | None = None) -> None:
         """Drive to a point, returning early if ``stop`` is no longer next (or, without one, if a job is assigned).
 
-        The next drive then starts from the nearest city point, because legs are only defined between those points.
+        Without roads, the next drive starts from the nearest city point, because only those have legs.
         """
         clock = self._run.clock
         city = self._run.city
@@ -517,7 +517,9 @@ class CourierApp:
         start = self._drive.end if now >= self._drive.until_s else city.nearest(*self._drive.position_at(now))
 
         population = self._run.population
-        seconds = city.leg(start, end, self._run.to_day_us(now) / SECOND).seconds * self._pace
+        line = self._on_roads.find_line(self._drive, end, now) if self._on_roads else None
+        day_s = self._run.to_day_us(now) / SECOND
+        seconds = line.duration_s if line else city.leg(start, end, day_s).seconds * self._pace
         if stop is not None and request is not None:
             legs = population.behaviour.couriers.legs
             seconds *= choices.draw_leg_factor(legs, population.seed, request.number, stop.purpose, stop.stop_id)
@@ -525,7 +527,7 @@ class CourierApp:
                 seconds = request.trip_us / SECOND
 
         self._picked_up_id = ""
-        self._drive = Drive(start, end, now, now + seconds * population.pace)
+        self._drive = Drive(start, end, now, now + seconds * population.pace, line)
 
         while True:
             left_s = self._drive.until_s - clock.seconds()

@@ -9,6 +9,7 @@ from dispatcher.core.times import SECOND
 from gig.client import CallError, Unavailable
 from gig.v1 import pb
 from load_tests.cities.city import Traffic
+from load_tests.cities.routes import Routers
 from load_tests.load_generator.people.audit import AckLog
 from load_tests.load_generator.people.clock import MarketClock
 from load_tests.load_generator.people.tokens import Wallet
@@ -53,6 +54,7 @@ class RunContext:
 
     Attributes:
         population: Makes every decision for the simulated clients and couriers.
+        routers: The routers whose routes the couriers drive, or None for straight lines.
         start_us: The point in the simulated day at which the run starts.
         get_usual_fare: Maps a request number and job to the usual fare in minor units. If None, every client orders.
         timing: Records request latencies, or None to disable measurement.
@@ -72,6 +74,7 @@ class RunContext:
     clock: MarketClock
     city: Traffic
     population: Population
+    routers: Routers | None = None
     start_us: int = 0
     get_usual_fare: Callable[[int, pb.Job], float] | None = None
     timing: CallTiming | None = None

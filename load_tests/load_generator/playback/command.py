@@ -3,6 +3,7 @@
 import json
 import sys
 from collections.abc import Coroutine, Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -12,8 +13,13 @@ import typer
 
 from dispatcher import policy as policies
 from dispatcher.log.ack_log import write_ack_log
+from dispatcher.policy.defaults import STREET_DISTANCE_M
+from geo.travel.roads.table import RoadTable
 from gig.client import CallError
+from load_tests.cities.routes import run_routers
 from load_tests.experiments.comparison import build_results_table
+from load_tests.experiments.options import WithoutRoads
+from load_tests.experiments.preparing import check_roads_option, print_warning, read_roads
 from load_tests.experiments.report.headlines import format_run_headlines
 from load_tests.experiments.runs import LOG_FILE
 from load_tests.load_generator.people.tokens import Wallet
@@ -36,9 +42,10 @@ from load_tests.load_generator.processes.server import ServerFailed
 from load_tests.simulation.behaviour import settings as behaviours
 from load_tests.simulation.replay.coverage import describe_coverage
 from load_tests.simulation.replay.day import Day, prepare
+from load_tests.traces.columns import get_places
 from load_tests.traces.errors import exit_on_trace_error
 from load_tests.traces.options import FormatName, Since, Until, Zones, build_read_options
-from load_tests.traces.reading import read_trace
+from load_tests.traces.reading import Trace, read_trace
 from services.calls.caller import PERSON_ID
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail
@@ -124,7 +131,7 @@ Rides = Annotated[
 Roads = Annotated[
     Path | None,
     typer.Option(
-        help="Road network from `gig travel roads`. The rush hour takes place on its streets.",
+        help="Road network from `gig travel roads`. Couriers drive on its streets, and a new server uses it.",
         show_default="straight lines",
     ),
 ]
@@ -200,6 +207,7 @@ def load(
     rush_hour: RushHour = None,
     rides: Rides = None,
     roads: Roads = None,
+    without_roads: WithoutRoads = False,
     edges: Edges = None,
     standbys: Standbys = None,
     target: Target = None,
@@ -243,7 +251,6 @@ def load(
         _reject_options(given, "--rush-hour has its own trace and server")
     else:
         _reject_options({"rides": rides}, "only --rush-hour has a ride rate")
-        _reject_options({"roads": roads}, "only --rush-hour uses a road network")
         _reject_options({"edges": edges, "standbys": standbys is not None}, "only --rush-hour starts a cluster")
     if edges:
         _reject_options({"dashboards": dashboards}, "the cluster that --edges starts has no dashboards")
@@ -261,7 +268,8 @@ def load(
     if speed is None:
         speed = 1.0 if rush_hour else 10.0
 
-    with exit_on_trace_error():
+    with exit_on_trace_error(), ExitStack() as stack:
+        network = read_roads(roads)
         if edges:
             find_nats_server()  # fail before generating the trace
         behaviour_settings = behaviours.load(behaviour)
@@ -277,7 +285,11 @@ def load(
                 typer.echo(line, err=True)
         if recorded_trace.metadata.plane is not None:
             fail("this trace has planar coordinates; a server requires latitudes and longitudes", USAGE)
-        day, mapped_ids = _with_allowed_ids(prepare(recorded_trace, behaviour_settings, seed))
+        check_roads_option(recorded_trace, roads, without_roads=without_roads)
+        trace_network = None if rush_hour else network
+        if trace_network:
+            _warn_of_far_stops(recorded_trace, trace_network)
+        day, mapped_ids = _with_allowed_ids(prepare(recorded_trace, behaviour_settings, seed, trace_network))
 
         issuer = load_issuer(key, settings) if target else Issuer(new_key())
         wallet = Wallet(issuer, settings.named_market if target else "")
@@ -293,6 +305,7 @@ def load(
             extra_couriers=extra_couriers,
             is_rush_hour=bool(rush_hour),
             warm_up_s=compute_warm_up_s(rush_hour, rides) if rush_hour else 0.0,
+            routers=stack.enter_context(run_routers(roads)),
         )
 
         if out is not None:
@@ -317,6 +330,16 @@ def _reject_options(given: Mapping[str, object], reason: str) -> None:
     """Exit with a usage error if any of the given options is set, since it would have no effect."""
     if names := [f"--{name.replace('_', '-')}" for name, value in given.items() if value]:
         fail(f"{reason}: leave out {' and '.join(names)}", USAGE)
+
+
+def _warn_of_far_stops(trace: Trace, network: RoadTable) -> None:
+    ends = get_places(trace.requests).reshape(-1, 2)
+    is_far = network.street_distances_m(*ends.T).reshape(-1, 2).max(axis=1) > STREET_DISTANCE_M
+    if is_far.any():
+        print_warning(
+            f"{is_far.sum():,} of {is_far.size:,} requests begin or end over {STREET_DISTANCE_M} m from the streets of"
+            f" {network.name}. Unless its policy allows that, the server refuses them, and the results leave them out"
+        )
 
 
 def _say(sentence: str) -> None:

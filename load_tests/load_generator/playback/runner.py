@@ -21,6 +21,7 @@ from dispatcher.core.times import DAY_US, SECOND
 from dispatcher.market.state.travel_models import Vehicles
 from geo.travel.models import TravelTime
 from load_tests.cities.city import CityPoint, Leg
+from load_tests.cities.routes import Routers
 from load_tests.load_generator.people.audit import AckLog
 from load_tests.load_generator.people.courier import Shift
 from load_tests.load_generator.people.run_context import CourierTally, RunContext
@@ -194,6 +195,7 @@ class LoadPlan:
         extra_couriers: The number of couriers to add to those in the trace. They stay online until the end.
         is_rush_hour: Whether people behave like the users of real apps; see ``RunContext``.
         warm_up_s: The market seconds before a rush hour is measured.
+        routers: The routers whose routes the couriers drive, or None for straight lines.
     """
 
     target: str
@@ -208,6 +210,7 @@ class LoadPlan:
     extra_couriers: int = 0
     is_rush_hour: bool = False
     warm_up_s: float = 0.0
+    routers: Routers | None = None
 
     @property
     def couriers(self) -> int:
@@ -354,6 +357,7 @@ def prepare_run(plan: LoadPlan, load: LoadScenario, latencies: Latencies) -> Run
         clock=load.clock,
         city=TraceCity(day.travel),
         population=Population(behaviour, plan.seed, load.policy, pace=load.clock.speed / plan.speed),
+        routers=plan.routers,
         start_us=day.start_us,
         get_usual_fare=get_usual_fare,
         timing=latencies,

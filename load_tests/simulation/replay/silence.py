@@ -11,7 +11,7 @@ import numpy as np
 from dispatcher.core.times import MINUTE_US, duration_us
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.engine.scheduler import SimulatedPositions
-from dispatcher.market.job_model.parameters import contact_limit_us, idle_limit_us, position_limit_us
+from dispatcher.policy.contact_limits import contact_limit_us, idle_limit_us, position_limit_us
 from geo.units import Ints
 from gig.v1 import pb
 from load_tests.simulation.behaviour import choices

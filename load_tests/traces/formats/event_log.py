@@ -89,7 +89,7 @@ class _LogReader:
     now_us: int = 0
 
     def read_metadata(self) -> TraceMetadata:
-        """Read the metadata from the log's first events."""
+        """Read the metadata from the log's first events, and find out whether the market ever used roads."""
         market_id = ""
         is_simulated = False
         policy = pb.Policy()
@@ -121,6 +121,7 @@ class _LogReader:
             plane=plane,
             shifts_recorded=True,
             is_simulated=is_simulated,
+            is_on_roads=any(event.job_placed.job.trip_source for event in self._read_events()),
         )
 
     def read_batches(self) -> Iterator[pa.Table]:

@@ -160,9 +160,10 @@ async function openStopMap() {
  * Show the courier and the way to the next stop. Without a map, as when offline, the card simply omits it.
  * @param {import("/assets/courier/screen.js").RouteStop} stop
  */
-export async function followStop({ key, jobId, stopId, place }) {
+export async function followStop({ key, jobId, stopId, place, streetPosition }) {
+  const target = streetPosition ?? place.position;
   if (!link.isAway && performance.now() > retryTime) [opening, followed] = [null, { key: "", view: "" }];
-  const view = JSON.stringify([place.position, ownPosition()]);
+  const view = JSON.stringify([target, ownPosition()]);
   const isNewStop = key !== followed.key;
   if (!stopMap.isConnected || (!isNewStop && view === followed.view)) return;
   followed = { key, view };
@@ -172,7 +173,7 @@ export async function followStop({ key, jobId, stopId, place }) {
   if (!map) return;
 
   const pins = [
-    { id: "stop", position: place.position, class: "dropoff good", icon: "pin" },
+    { id: "stop", position: target, class: "dropoff good", icon: "pin" },
     { id: "courier", position: ownPosition(), class: "courier", icon: "navigate" },
   ].filter(({ position }) => position);
   map.paint(); // the theme may have changed while the map was off the page

@@ -27,6 +27,7 @@ export function described(stop) {
   const isLast = stop.stopId === job.stops.at(-1).stopId;
   return {
     ...stop,
+    place: { ...stop.place, position: stop.streetPosition ?? stop.place.position },
     isRide: isRide(job),
     isPickup,
     isLast,

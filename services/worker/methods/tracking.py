@@ -25,6 +25,7 @@ from dispatcher.market.job_model.stops import (
     SECOND_ATTEMPT,
     due_pickup_us,
     get_dropoff,
+    get_meeting_position,
     is_returning,
     open_stops,
     ready_us,
@@ -260,6 +261,7 @@ def _add_pickup(
 ) -> None:
     """Add a ride's pickup place and time, using the courier's ETA, the forecast or a future due time, in that order."""
     tracking.pickup.CopyFrom(job.stops[FIRST].place)
+    tracking.pickup.position.CopyFrom(get_meeting_position(job.stops[FIRST]))
     if tracking.state == lifecycle.AT_PICKUP:
         return
 

@@ -21,7 +21,7 @@ async def test_valhalla_is_recognised_and_asked_with_the_costing_of_each_profile
     async with valhalla() as (server, router):
         queries = [RouteQuery(HERE, north(900), profile) for profile in router.profiles]
         assert await router.fetch(queries, 60)
-    assert [router.routes[query] for query in queries] == [Route(METRES, SECONDS, 2.487, 2.487)] * 3
+    assert [router.routes[query] for query in queries] == [Route(METRES, SECONDS, 2.487, 2.487, HERE)] * 3
     assert {request["costing"] for request in server.requests} == {"auto", "bicycle", "pedestrian"}
 
 

@@ -14,9 +14,12 @@ from dispatcher.core.errors import DispatchError
 from dispatcher.core.times import SECOND, duration_us
 from dispatcher.market import PositionDelta, queries
 from dispatcher.market.engine.scheduler import CHECK_INTERVAL_S, Chore, Scheduler, SimulatedPositions
+from geo.travel.roads.carriageways import Carriageways, Markers
+from geo.travel.roads.model import Roads
 from geo.units import Ints
 from gig.v1 import pb
-from tests.support.kit import HERE, START, MarketHarness, in_queue
+from tests.support.kit import HERE, START, MarketHarness, in_queue, north
+from tests.support.river import RiverCity
 from tests.support.zones import collection, square
 
 QUEUE = collection(square(HERE[1] - 0.05, HERE[0] - 0.05, 0.1, name="airport", rule="queue"))
@@ -90,6 +93,17 @@ def test_couriers_in_a_queue_zone_are_found_without_any_call() -> None:
     phones = Phones(harness)
     step(scheduler, harness, phones)
     assert in_queue(harness.market, "airport") == ["bo"]
+
+
+def test_a_car_on_a_flyover_does_not_join_the_queue_below() -> None:
+    class CityWithFlyover(RiverCity):
+        carriageways = Carriageways(Markers(np.array([HERE]), np.array([90.0]), np.array([0])))
+
+    harness = MarketHarness(zones=QUEUE, roads=Roads(CityWithFlyover()))
+    harness.online("above", HERE)
+    harness.online("below", north(5))
+    step(Scheduler(harness.market, harness.now), harness, Phones(harness))
+    assert in_queue(harness.market, "airport") == ["below"]
 
 
 def test_queues_are_the_same_after_a_reload() -> None:

@@ -7,10 +7,13 @@ import pytest
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, PolicyError
-from dispatcher.core.messages import find_messages_with_paths
+from dispatcher.core.messages import copy_message, find_messages_with_paths
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
+from dispatcher.explain.privacy import redact_job_for_courier
 from dispatcher.log.privacy.old_positions import LoggedPositions, PositionRewriter, round_to_decimals
 from dispatcher.market import Market, queries
+from dispatcher.market.job_model.stops import with_route
+from dispatcher.market.travel.trips import fill_trip
 from geo.travel.models import Profile
 from geo.travel.roads.model import Roads, Route, RouteQuery
 from gig.v1 import pb
@@ -283,3 +286,50 @@ def test_a_log_without_its_legs_is_read_but_served_only_with_the_roads_of_its_po
     chosen.travel.roads.network = "atlantis"
     with pytest.raises(PolicyError, match=r"no road network 'atlantis' is loaded here \(loaded: river\)"):
         harness.do(Command(pb.SetPolicyRequest(policy=chosen, operator_id="op")))
+
+
+# --- A pickup away from the street
+
+KERB = north(0, 300)
+
+
+def order_in_a_park(kerb: LatLng = KERB) -> PhoneBench:
+    routes = {TO_THE_OTHER_BANK: Route(5_000, 900, 300, 0, kerb)}
+    bench = PhoneBench(far_reaching(), roads=Roads(RiverCity(), ALL, routes))
+    bench.online(at=north(-1000))
+    bench.accept(dropoff=ACROSS)
+    return bench
+
+
+@pytest.mark.parametrize(("waits_at", "is_there"), [(HERE, True), (KERB, True), (north(0, -300), False)])
+def test_a_driver_has_arrived_at_the_pin_or_where_the_route_ends(waits_at: LatLng, is_there: bool) -> None:
+    bench = order_in_a_park()
+    assert bench.job().stops[0].street_position == place_at(KERB).position
+
+    bench.drive(waits_at, 300)
+    bench.progress("ARRIVED")
+    bench.stay(600)
+    bench.progress("NO_SHOW")
+    assert (bench.job().money.fare_minor_units > 0, bench.held() == 0) == (is_there, is_there)
+
+
+@pytest.mark.parametrize("metres", [30, 600])
+def test_a_street_that_is_in_sight_or_off_the_map_is_no_meeting_place(metres: int) -> None:
+    assert not order_in_a_park(north(0, metres)).job().stops[0].HasField("street_position")
+
+
+def test_a_driver_sees_the_street_position_only_while_they_have_the_ride() -> None:
+    for is_held in (True, False):
+        job = copy_message(order_in_a_park().job())
+        redact_job_for_courier(job, "bo", is_held=is_held)
+        assert job.stops[0].HasField("street_position") == is_held
+
+
+@pytest.mark.parametrize(("edit", "is_kept"), [("dropoff", True), ("pickup", False)])
+def test_without_the_router_the_street_position_lasts_until_the_pickup_moves(edit: str, is_kept: bool) -> None:
+    bench = order_in_a_park()
+    stops = [copy_message(one) for one in bench.job().stops]
+    stops[edit == "dropoff"].place.CopyFrom(place_at(north(-400)))
+    job = with_route(bench.job(), stops)
+    fill_trip(bench.market.state, job, bench.now)
+    assert job.stops[0].HasField("street_position") == is_kept
