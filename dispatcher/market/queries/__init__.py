@@ -155,6 +155,7 @@ from dispatcher.market.queries.policy_and_zones import (
     zones_geojson,
     zones_version,
 )
+from dispatcher.market.queries.roads import carriageways, drive_cars, plan_legs, seconds_to_next_stop
 
 __all__ = [
     "accepts_positions",
@@ -169,6 +170,7 @@ __all__ = [
     "blocked_with",
     "bookings_without_vehicle",
     "cancellation_fee",
+    "carriageways",
     "cash_differences",
     "check_erasable",
     "check_not_reviewed",
@@ -192,6 +194,7 @@ __all__ = [
     "couriers_on_break",
     "describe_lost_job",
     "devices",
+    "drive_cars",
     "due_us",
     "evaluate_candidate",
     "explain_missing_round",
@@ -248,6 +251,7 @@ __all__ = [
     "pauses",
     "pending_reports",
     "pickup_waits",
+    "plan_legs",
     "planned_job_ids",
     "planned_late_jobs",
     "planned_runs",
@@ -274,6 +278,7 @@ __all__ = [
     "revocation_note",
     "run_day",
     "score_rules",
+    "seconds_to_next_stop",
     "series_clashes",
     "setbacks",
     "stop_code",

@@ -92,7 +92,6 @@ def test_a_setting_that_apps_cannot_play_is_refused_by_name(preset: str, names: 
         "--trace day --market north",
         "--trace day --target 127.0.0.1:9 --policy rides",
         "--rush-hour 10 --since 2026-01-05T17:00Z",
-        "--trace day --roads city",
         "--trace day --edges 2",
         "--trace day --standbys 0",
     ],

@@ -12,13 +12,13 @@ from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.explain.privacy import redact_job_for_courier
 from dispatcher.log.privacy.old_positions import LoggedPositions, PositionRewriter, round_to_decimals
 from dispatcher.market import Market, queries
-from dispatcher.market.job_model.stops import with_route
-from dispatcher.market.travel.trips import fill_trip
 from geo.travel.models import Profile
 from geo.travel.roads.model import Roads, Route, RouteQuery
 from gig.v1 import pb
-from tests.support.kit import HERE, SECRET, LatLng, MarketHarness, north, place_at, spec, stop
+from tests.support.kit import HERE, SECRET, LatLng, MarketHarness, intervention, north, place_at, spec, stop
+from tests.support.market.changes import accept, quote
 from tests.support.market.offers import why
+from tests.support.market.operations import BY
 from tests.support.phones import PhoneBench
 from tests.support.river import EDGE_M, RiverCity
 
@@ -325,11 +325,9 @@ def test_a_driver_sees_the_street_position_only_while_they_have_the_ride() -> No
         assert job.stops[0].HasField("street_position") == is_held
 
 
-@pytest.mark.parametrize(("edit", "is_kept"), [("dropoff", True), ("pickup", False)])
-def test_without_the_router_the_street_position_lasts_until_the_pickup_moves(edit: str, is_kept: bool) -> None:
+@pytest.mark.parametrize(("edit", "message", "is_kept"), [("to", pb.Dropoff, True), ("pickup", pb.Pickup, False)])
+def test_without_the_router_the_street_position_lasts_until_the_pickup_moves(edit, message, is_kept) -> None:
     bench = order_in_a_park()
-    stops = [copy_message(one) for one in bench.job().stops]
-    stops[edit == "dropoff"].place.CopyFrom(place_at(north(-400)))
-    job = with_route(bench.job(), stops)
-    fill_trip(bench.market.state, job, bench.now)
-    assert job.stops[0].HasField("street_position") == is_kept
+    bench.do(intervention("unassign_job", "job", **BY))
+    accept(bench, quote(bench, **{edit: message(place=place_at(north(-400)))}))
+    assert bench.job().stops[0].HasField("street_position") == is_kept
