@@ -183,6 +183,10 @@ def _describe_monitoring(privacy: pb.PrivacyPolicy, language: Language) -> Itera
         "The system tracks your location while you're online. It records your shifts, locations, responses to "
         "offers, jobs, pay and ratings."
     )
+    yield language.gettext(
+        "Prices and waiting times can show clients where couriers are, to about 1 km, and on which side of a river or "
+        "similar barrier. They don't show who you are."
+    )
 
     if privacy.HasField("coarsen_after"):
         yield language.gettext(

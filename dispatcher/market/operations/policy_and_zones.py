@@ -21,7 +21,8 @@ from dispatcher.policy.defaults import get_policy_time_zone, with_defaults
 from dispatcher.policy.merging import find_removed_parameters, find_undone_changes
 from dispatcher.policy.overnight_rows import check_overnight_prices
 from geo.zones.documents import BYTE_ORDER_MARK, ZoneError
-from geo.zones.geojson import zones_from_geojson
+from geo.zones.geojson import check_no_times, zones_from_geojson
+from geo.zones.zone_set import ZoneSet
 from gig.v1 import pb
 
 MAX_NOTICE_US = 366 * 86_400 * SECOND
@@ -181,6 +182,14 @@ def set_zones(state: MarketState, request: pb.SetZonesRequest, context: Context)
     body = pb.ZonesSet(geojson=zones.document, operator_id=request.operator_id, previous_sequence=state.zones_sequence)
     context.add(zones_set=body)
     return str(len(zones.zones))
+
+
+def check_new_zones(zones: ZoneSet, earlier: ZoneSet) -> None:
+    """Raise ZonesInvalid for what only new zones must avoid. A replay opens with logged zones, and skips this."""
+    try:
+        check_no_times(zones, earlier)
+    except ZoneError as error:
+        raise ZonesInvalid(error.sentences) from error
 
 
 @decides(pb.SetBlockRequest)

@@ -155,7 +155,14 @@ from dispatcher.market.queries.policy_and_zones import (
     zones_geojson,
     zones_version,
 )
-from dispatcher.market.queries.roads import carriageways, drive_cars, plan_legs, seconds_to_next_stop
+from dispatcher.market.queries.roads import (
+    carriageways,
+    drive_cars,
+    needs_other_map,
+    online_positions,
+    plan_legs,
+    seconds_to_next_stop,
+)
 
 __all__ = [
     "accepts_positions",
@@ -241,10 +248,12 @@ __all__ = [
     "matches_roads",
     "meetings",
     "names_of",
+    "needs_other_map",
     "new_couriers",
     "numbers_by_id",
     "offers",
     "online_couriers",
+    "online_positions",
     "online_since_us",
     "open_accounts",
     "open_advice",

@@ -6,12 +6,13 @@ import numpy as np
 
 from dispatcher.core.commands import PositionUpdate
 from dispatcher.market.engine.market import Market
+from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.travel.roads import build_courier_query
 from dispatcher.market.travel.speeds import get_road_profiles
 from geo.travel.models import Profile
 from geo.travel.roads.carriageways import Carriageways
-from geo.travel.roads.model import RouteQuery
-from geo.units import Bools, Floats, Ints
+from geo.travel.roads.model import RouteQuery, uses_roads
+from geo.units import Bools, Floats, Ints, from_e7_array
 
 
 def carriageways(market: Market) -> Carriageways | None:
@@ -45,3 +46,15 @@ def plan_legs(market: Market, courier_id: str, position: PositionUpdate | None) 
     start = stops[0] if position is None else (position.latitude, position.longitude)
     first = build_courier_query(state, courier_id, start, stops[0])
     return [first, *(RouteQuery(here, there, first.profile) for here, there in pairwise(stops))]
+
+
+def online_positions(market: Market) -> Floats:
+    """Return the last logged position of each online courier, shape (n, 2)."""
+    columns = market.state.columns
+    return from_e7_array(np.array(columns.positions_with(PositionDelta.none()))[:, columns.online_numbers()]).T
+
+
+def needs_other_map(market: Market) -> bool:
+    """Return whether the market used another travel-time table at this point of its log than it has now."""
+    state = market.state
+    return state.roads_digest != state.roads.digest and uses_roads(state.travel)

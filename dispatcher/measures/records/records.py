@@ -18,8 +18,8 @@ from dispatcher.measures.records.price_history import PriceHistory, Prices
 from dispatcher.measures.records.window import WHOLE_LOG, Window
 from dispatcher.measures.records.work_time import WorkTime
 from geo.positions.cells import AREA_RESOLUTION, cell_at, cell_centre
-from geo.zones.geojson import zones_from_log
-from geo.zones.zone_set import ZoneSet
+from geo.zones.geojson import is_default_name, zones_from_log
+from geo.zones.zone_set import Rule, ZoneSet
 
 # Zone classes are looked up at the centre of a position's H3 cell at this resolution (about 0.1 km²).
 FINE_RESOLUTION = 9
@@ -34,6 +34,7 @@ class AreaLookup:
         self.geojson = geojson
         self._has_classes = '"class"' in geojson
         self._classes: dict[int, str] = {}
+        self._names: dict[int, str] = {}
 
     @cached_property
     def zones(self) -> ZoneSet:
@@ -55,6 +56,18 @@ class AreaLookup:
             self._classes[fine_cell] = zone_class
 
         return zone_class or self._find_cell(latitude, longitude, planar)
+
+    def find_zone_name(self, cell: int) -> str:
+        """Return the name of the smallest named zone at a cell's centre, or "". A sole service area says nothing."""
+        if cell not in self._names:
+            is_divided = sum(zone.rule is Rule.SERVICE_AREA for zone in self.zones.zones) > 1
+            zones = [
+                zone
+                for zone in self.zones.at(*cell_centre(cell))
+                if (is_divided or zone.rule is not Rule.SERVICE_AREA) and not is_default_name(zone.name)
+            ]
+            self._names[cell] = min(zones, key=lambda zone: zone.polygon.area).name if zones else ""
+        return self._names[cell]
 
 
 # Snapshots store only the GeoJSON, and the zones are rebuilt from it on load.

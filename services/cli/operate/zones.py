@@ -9,7 +9,7 @@ import typer
 
 from dispatcher.core.formatting import pluralise
 from geo.zones.documents import ZoneError, read_document
-from geo.zones.geojson import zones_from_geojson
+from geo.zones.geojson import check_no_times, zones_from_geojson
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail
 
@@ -32,6 +32,7 @@ def check(file: File, out: Out = None, as_json: options.Json = False) -> None:
     try:
         text = read_document(file)
         zones = zones_from_geojson(text)
+        check_no_times(zones)
     except OSError as error:
         fail(f"{file}: {error.strerror or error}", USAGE)
     except ZoneError as error:

@@ -7,10 +7,14 @@ from concurrent.futures import BrokenExecutor
 
 from dispatcher.core.errors import MarketUnavailable, NotFound, ZonesInvalid
 from dispatcher.market import Market, queries
+from dispatcher.market.operations.policy_and_zones import check_new_zones
+from geo.travel.roads.model import RoadTimes
+from geo.travel.roads.table import RoadTable
 from geo.zones.documents import ZoneError
 from geo.zones.geojson import cache_zones, zones_from_geojson
-from geo.zones.zone_set import ZoneSet, describe_zone_changes
+from geo.zones.zone_set import Rule, ZoneSet, describe_zone_changes
 from gig.v1 import pb
+from services.local.closures import find_unclosed
 from services.runtime.warm_process import WarmProcess
 from services.worker.host.market_runtime import MarketRuntime
 
@@ -53,6 +57,27 @@ async def preview_zones(runtime: MarketRuntime, zones: ZoneSet, repairs: Sequenc
         sentences = [*sentences[:MAX_CHANGES], f"and {len(sentences) - MAX_CHANGES} more changes"]
 
     return pb.SetZonesResponse(zones=len(zones.zones), repairs=repairs, changes=sentences, version=version)
+
+
+def review_new_zones(zones: ZoneSet, earlier: ZoneSet, table: RoadTimes | None) -> list[str]:
+    """Return a warning if routes still cross a new ``no_entry`` zone. Raise ZonesInvalid if a new zone has times."""
+    check_new_zones(zones, earlier)
+    if not isinstance(table, RoadTable):
+        return []
+
+    known = {(zone.vehicles, zone.polygon.wkb) for zone in earlier.zones if zone.rule is Rule.NO_ENTRY}
+    added = [
+        zone for zone in zones.zones if zone.rule is Rule.NO_ENTRY and (zone.vehicles, zone.polygon.wkb) not in known
+    ]
+    crossed = find_unclosed(added, table)
+    if not crossed:
+        return []
+
+    more = f" and {len(crossed) - 1} more" if crossed[1:] else ""
+    return [
+        f"No stops are allowed in {crossed[0].name!r}{more}, but routes and prices still use the roads there. To close"
+        " them, prepare a map with `gig travel roads EXTRACT --closed ZONES --out MAP`, and restart with --roads MAP."
+    ]
 
 
 # The longest document to parse in this process, in characters. Parsing one of this size takes a few milliseconds.

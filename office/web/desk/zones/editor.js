@@ -106,6 +106,7 @@ async function send(validateOnly) {
   const {
     repairs = [],
     changes = [],
+    warnings = [],
     version,
   } = await write("OversightService/SetZones", {
     operatorId: viewerId(),
@@ -117,10 +118,11 @@ async function send(validateOnly) {
     say([
       ...repairs.map((repair) => gettext("Repaired: {repair}", { repair })),
       ...(changes.length ? changes : [gettext("No changes from the live zones.")]),
+      ...warnings,
     ]);
   else {
     await load("0");
-    say(gettext("Published as version {number}.", { number: version }));
+    say([gettext("Published as version {number}.", { number: version }), ...warnings]);
   }
   $("zones-publish").disabled = !validateOnly || !changes.length;
 }
