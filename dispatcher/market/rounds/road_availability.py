@@ -15,7 +15,7 @@ from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.quarantine import NO_QUARANTINE, QuarantinedItems
 from dispatcher.market.travel.disclosure import COARSE_DECIMALS, without_offers
 from dispatcher.market.travel.grids import get_counting_profile, get_grid
-from geo.travel.roads.grid import SPOTS, RoadGrid
+from geo.positions.road_grid import SPOTS, RoadGrid
 from geo.travel.roads.model import by_profile
 from geo.units import Floats, Ints, Point
 from gig.v1 import pb

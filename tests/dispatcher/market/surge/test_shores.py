@@ -8,7 +8,7 @@ from dispatcher import policy
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.travel.grids import prepare_grid
 from dispatcher.measures.report import compute_reading
-from geo.travel.roads.grid import RoadGrid
+from geo.positions.road_grid import RoadGrid
 from geo.travel.roads.model import Roads
 from geo.travel.roads.table import RoadTable
 from gig.v1 import pb
