@@ -168,7 +168,7 @@ HOME_M = 250
 
 
 def home_m(policy: pb.Policy) -> int:
-    """Return the radius around a courier's home within which clients see only coarse positions, in metres."""
+    """Return the radius around a courier's home within which clients see only coarse positions, or 0 for none."""
     if policy.client_view.HasField("home_metres"):
         return policy.client_view.home_metres
     return HOME_M

@@ -2,6 +2,7 @@
 import { courierId, link, state } from "/assets/courier/state.js";
 import { ask } from "/assets/shared/calls.js";
 import { colour, el } from "/assets/shared/elements.js";
+import { circleAround, METRES_PER_DEGREE, metresPerDegreeEast } from "/assets/shared/extent.js";
 import { gettext } from "/assets/shared/language.js";
 import { collection, coordinates, feature, hasMapLibrary, StreetMap } from "/assets/shared/map.js";
 import { addressAt } from "/assets/shared/stops.js";
@@ -17,16 +18,13 @@ const DIRECTIONS = {
   DIRECTION_WEST: [gettext("west of the pickup"), gettext("Pickup west of you")],
   DIRECTION_NORTH_WEST: [gettext("north-west of the pickup"), gettext("Pickup north-west of you")],
 };
-const METRES_PER_DEGREE = 111_195;
 // Pickups are rounded to about 100 m, so no direction is shown within this distance.
 const NEAR_M = 200;
 // The radius of a circle that covers a RoughPlace's area.
 const AREA_RADIUS_M = 1400;
-const CIRCLE_POINTS = 48;
 const MAP_RETRY_MS = 5000;
 
 const ownPosition = () => state.work.livePosition?.position;
-const metresPerDegreeEast = (latitude) => METRES_PER_DEGREE * Math.cos((latitude * Math.PI) / 180);
 
 /** Return the [east, north] offset between two nearby positions, in metres. */
 function offsetMetres(from, to) {
@@ -84,21 +82,6 @@ export const destinationName = ({ roughStops }, text) =>
 
 // --- map
 
-/**
- * Return the outline of a stop's approximate area.
- * @param {api.RoughPlace} place
- */
-function outlineOf({ centre }) {
-  const [longitude, latitude] = coordinates(centre);
-  return Array.from({ length: CIRCLE_POINTS + 1 }, (_, index) => {
-    const angle = (2 * Math.PI * index) / CIRCLE_POINTS;
-    return {
-      latitude: latitude + (AREA_RADIUS_M * Math.cos(angle)) / METRES_PER_DEGREE,
-      longitude: longitude + (AREA_RADIUS_M * Math.sin(angle)) / metresPerDegreeEast(latitude),
-    };
-  });
-}
-
 /** @type {Set<StreetMap>} */
 const maps = new Set();
 
@@ -119,7 +102,7 @@ export function offerMap(jobs) {
   const container = el("div", { class: "map offer-map" });
   const stops = jobs.flatMap(({ roughStops = [] }) => roughStops);
   const byCentre = new Map(stops.map((stop) => [coordinates(stop.centre).join(), stop])); // a tour's stops share areas
-  const outlines = [...byCentre.values()].map(outlineOf);
+  const outlines = [...byCentre.values()].map(({ centre }) => circleAround(centre, AREA_RADIUS_M));
   const pins = [
     { id: "courier", position: ownPosition(), class: "courier", icon: "navigate" },
     ...jobs.map(({ jobId, pickup }) => ({ id: jobId, position: pickup.position, class: "pickup", icon: "pin" })),
@@ -129,11 +112,7 @@ export function offerMap(jobs) {
     if (!map) return;
     maps.add(map);
     map.drawLand();
-    const areas = outlines.map((outline) => feature("Polygon", [outline.map(coordinates)]));
-    map.gl.addSource("areas", { type: "geojson", data: collection(areas) });
-    map.paint(() => [
-      { id: "areas", type: "fill", source: "areas", paint: { "fill-color": colour("accent"), "fill-opacity": 0.25 } },
-    ]);
+    map.setAreas(outlines);
     map.setPins(pins);
     map.fit([...pins.map(({ position }) => position), ...outlines.flat()], 24);
   });

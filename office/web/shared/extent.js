@@ -1,4 +1,20 @@
-// The geographic extent of a market.
+// Geographic shapes and their extent.
+
+export const METRES_PER_DEGREE = 111_195;
+const CIRCLE_POINTS = 48;
+
+export const metresPerDegreeEast = (latitude) => METRES_PER_DEGREE * Math.cos((latitude * Math.PI) / 180);
+
+/** Return the positions along a circle of ``metres`` around a position. */
+export function circleAround({ latitude = 0, longitude = 0 }, metres) {
+  return Array.from({ length: CIRCLE_POINTS + 1 }, (_, index) => {
+    const angle = (2 * Math.PI * index) / CIRCLE_POINTS;
+    return {
+      latitude: latitude + (metres * Math.cos(angle)) / METRES_PER_DEGREE,
+      longitude: longitude + (metres * Math.sin(angle)) / metresPerDegreeEast(latitude),
+    };
+  });
+}
 
 /** Return the rings of a GeoJSON geometry. A null geometry has no rings. */
 export function ringsOf(geometry) {

@@ -98,7 +98,7 @@ export class StreetMap {
     gl.addControl(new maplibregl.NavigationControl({ showCompass: false }), "top-right");
     drawLabels(gl);
     if (base.tiles) gl.addSource(STREETS, streetSource(base));
-    for (const name of ["zones", "line"]) gl.addSource(name, { type: "geojson", data: collection() });
+    for (const name of ["zones", "areas", "line"]) gl.addSource(name, { type: "geojson", data: collection() });
     onThemeChange(() => {
       if (gl.getContainer().isConnected) this.paint();
     });
@@ -131,6 +131,7 @@ export class StreetMap {
         paint: { "fill-color": colour("map-ground"), "fill-opacity": hasStreets ? 0 : 1 },
       },
       ...streets.filter(({ type }) => type !== "symbol"),
+      { id: "areas", type: "fill", source: "areas", paint: { "fill-color": colour("accent"), "fill-opacity": 0.25 } },
       ...areas,
       {
         id: "zones",
@@ -197,6 +198,14 @@ export class StreetMap {
     return clientWidth === gl.getCanvas().clientWidth && clientHeight === gl.getCanvas().clientHeight
       ? gl
       : gl.resize();
+  }
+
+  /** Shade the areas in which approximate positions lie. Each of ``outlines`` is a list of positions. */
+  setAreas(outlines) {
+    this.setFeatures(
+      "areas",
+      outlines.map((outline) => feature("Polygon", [outline.map(coordinates)])),
+    );
   }
 
   /** Draw the route line through ``positions``. An empty list removes the line. */

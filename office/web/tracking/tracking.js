@@ -1,6 +1,7 @@
 // The tracking page, which shows one job's location and ETA, and then asks for a rating. No sign-in is required.
 import { readResponse, showConnection, showSimulated, unreachableError } from "/assets/shared/calls.js";
 import { $, el, icon, phoneLink, showItems } from "/assets/shared/elements.js";
+import { circleAround } from "/assets/shared/extent.js";
 import { capital, epoch, minutes, placeName, shortTime, useTimeZone, vehicleName } from "/assets/shared/formats.js";
 import { addMenu } from "/assets/shared/frame.js";
 import { gettext, language, ngettext } from "/assets/shared/language.js";
@@ -170,20 +171,14 @@ async function showMap({ kind, pickup, dropoff, courier }) {
   });
   const { position: next } = pickup ?? dropoff;
   const pins = [{ id: pickup ? "pickup" : "dropoff", position: next, icon: "pin", class: "dropoff good" }];
-  if (courier?.position)
-    pins.push({
-      id: "courier",
-      position: courier.position,
-      icon: "person",
-      class: `courier ${courier.accuracyMetres > COARSE_M ? "approximate" : ""}`,
-    });
-  (await map)?.setPins(pins);
-  if (!isMovedByViewer)
-    (await map)?.fit(
-      pins.map(({ position }) => position),
-      72,
-      true,
-    );
+  const { position: here, accuracyMetres } = courier ?? {};
+  const outlines = here && accuracyMetres > COARSE_M ? [circleAround(here, accuracyMetres)] : [];
+  if (here && !outlines.length) pins.push({ id: "courier", position: here, icon: "person", class: "courier" });
+
+  const opened = await map;
+  opened?.setPins(pins);
+  opened?.setAreas(outlines);
+  if (!isMovedByViewer) opened?.fit([...pins.map(({ position }) => position), ...outlines.flat()], 48, true);
 }
 
 function show(job) {

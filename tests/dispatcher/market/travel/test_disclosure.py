@@ -186,3 +186,66 @@ def test_a_handover_near_the_couriers_home_needs_a_meeting_place() -> None:
     with pytest.raises(InvalidField, match="specify a meeting place"):
         harness.do(intervention("hand_over_job", "job", **asked))
     harness.do(intervention("hand_over_job", "job", handover_place=place_at(north(-900)), **asked))
+
+
+# --- A rider in the car
+
+PICKUP, DROPOFF = north(0), north(3000)
+
+
+def start_ride(home: LatLng, *, home_metres: int | None = None, kind: str = "JOB_KIND_RIDE") -> PhoneBench:
+    chosen = policy.load("plain")
+    if home_metres is not None:
+        chosen.client_view.home_metres = home_metres
+    harness = PhoneBench(chosen)
+    harness.online(at=home)
+    harness.accept(pickup=PICKUP, dropoff=DROPOFF, kind=kind)
+    return harness
+
+
+def measure_errors_m(harness: PhoneBench) -> tuple[int, int]:
+    """Return how far off the position may be for the client, and for whoever has the link."""
+    index = LiveIndex()
+    seen = harness.market.state.phones.seen("bo")
+    index.set_position(1, to_e7(seen.latitude), to_e7(seen.longitude), seen.time_us // 1000)
+    couriers = JobCouriers(lambda: harness.market, index, lambda _: harness.market.state.phones.trail("bo"))
+    view = couriers.track(["job"], harness.now)["job"].courier
+    return view.accuracy_metres, queries.courier_for_recipient(harness.market, harness.job(), view).accuracy_metres
+
+
+@pytest.mark.parametrize(("kind", "client_m"), [("JOB_KIND_RIDE", 8), ("JOB_KIND_DELIVERY", 787)])
+def test_only_the_rider_in_the_car_sees_it_pass_the_drivers_home(kind: str, client_m: int) -> None:
+    harness = start_ride(north(1500), kind=kind)
+    harness.drive(PICKUP, 200)
+    harness.progress("PICKED_UP")
+    harness.drive(north(1500), 200)
+    assert measure_errors_m(harness) == (client_m, 787)
+
+
+@given(st.builds(north, st.integers(-2000, 2000), st.integers(1000, 2000)), st.booleans())
+def test_a_driver_who_goes_home_with_the_ride_open_is_not_followed(home: LatLng, drops_off: bool) -> None:
+    harness = start_ride(home)
+    harness.drive(PICKUP, 200)
+    harness.progress("PICKED_UP")
+    trip_s = harness.job().trip_duration.seconds
+    if drops_off:
+        harness.drive(DROPOFF, trip_s)
+        harness.stay(120)
+        harness.drive(home, 120)
+    else:
+        harness.drive(home, 2 * trip_s + 60)
+    assert measure_errors_m(harness) == (787, 787)
+
+
+def test_a_pickup_does_not_reveal_the_last_fix_of_a_locked_phone() -> None:
+    harness = start_ride(north(1500))
+    harness.wait(100)
+    MarketHarness.progress(harness, "PICKED_UP")
+    assert measure_errors_m(harness) == (787, 787)
+
+
+@pytest.mark.parametrize(("home_metres", "client_m"), [(0, 8), (1, 787)])
+def test_company_cars_are_not_rounded_near_their_depot(home_metres: int, client_m: int) -> None:
+    harness = start_ride(north(1500), home_metres=home_metres)
+    harness.drive(north(1200), 60)
+    assert measure_errors_m(harness)[0] == client_m
