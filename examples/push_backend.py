@@ -1,21 +1,30 @@
-"""Receive jobs and offers from a webhook, and pass them on to your apps' push service.
+"""Receive jobs and couriers' alerts from a webhook, and pass them on to your apps' push service.
 
-SECRET=$(gig webhooks set https://push.example.org/ --name apps --kind job_updated,offer_opened,offer_closed)
+SECRET=$(gig webhooks set https://push.example.org/ --name apps --kind job_updated,courier_alert)
 SECRET=$SECRET PORT=8080 python push_backend.py
 """
 
 import os
+from datetime import datetime
 
 from aiohttp import web
 from standardwebhooks import Webhook, WebhookVerificationError
 
 webhook = Webhook(os.environ["SECRET"])
-couriers = {}  # each job's last known courier; keep this in your database
+TITLES = {
+    "JOB_STATE_ASSIGNED": "Your driver is on the way",
+    "JOB_STATE_AT_PICKUP": "Your driver has arrived",
+    "JOB_STATE_COMPLETED": "Your receipt is ready",
+    "JOB_STATE_CANCELLED": "Your ride was cancelled",
+    "JOB_STATE_EXPIRED": "We found no driver",
+    "JOB_STATE_FAILED": "Your ride could not be completed",
+}
+states = {}  # the state that each job's client was last told; keep this in your database
 
 
-async def push(person_id, kind, **data):
-    """Call FCM or APNs here, with at most 4 KB. Raise an exception only if a retry can help."""
-    print(f"Push {kind} to {person_id}: {data}", flush=True)
+async def push(person_id, kind, title, ttl_s=3600):
+    """Show a notification through FCM or APNs here. Raise an exception only if a retry can help."""
+    print(f"Push {kind} to {person_id}: {title} (ttl {ttl_s} s)", flush=True)
 
 
 async def receive(request):
@@ -24,16 +33,15 @@ async def receive(request):
     except WebhookVerificationError, ValueError:
         raise web.HTTPUnauthorized from None
 
-    kind, data = message["type"], message["data"]
-    if kind == "job_updated":
-        job_id, courier_id = data["job"]["job_id"], data["job"].get("courier_id")
-        await push(data["job"]["client_id"], kind, job_id=job_id, state=data["job"]["state"])
-        for person_id in {courier_id, couriers.get(job_id)} - {None}:  # the job may have changed or been taken away
-            await push(person_id, "check_jobs", job_id=job_id)
-        couriers[job_id] = courier_id
-    elif kind in ("offer_opened", "offer_closed"):
-        offer = data.get("offer") or data.get("offer_closed") or data["reservation_offer"]["offer"]
-        await push(data["courier_id"], kind, offer_id=offer["offer_id"])
+    data = message["data"]
+    if message["type"] == "courier_alert":
+        left = datetime.fromisoformat(data["expire_time"]) - datetime.fromisoformat(message["timestamp"])
+        await push(data["courier_id"], data["kind"], data["title"], int(left.total_seconds()))
+    elif message["type"] == "job_updated":
+        job = data["job"]
+        if job["state"] in TITLES and job["state"] != states.get(job["job_id"]):
+            await push(job["client_id"], "job_updated", TITLES[job["state"]])
+        states[job["job_id"]] = job["state"]
 
     return web.Response()  # accept other types too: the server checks this endpoint with webhook_test
 

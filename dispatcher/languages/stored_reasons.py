@@ -22,6 +22,7 @@ MESSAGES = {
     "an operator cancelled": N_("an operator cancelled"),
     "the client changed the job": N_("the client changed the job"),
     "the service was down": N_("the service was down"),
+    "the offer never reached the phone": N_("the offer never reached the phone"),
     "the job has expired": N_("the job expired"),
     "the job begins now": N_("it's time to start the job"),
     "an earlier courier continues the job": N_("the previous courier is continuing the job"),

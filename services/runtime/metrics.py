@@ -84,7 +84,7 @@ class ServiceMetrics:
 
         text = "Webhooks that are paused, or whose last attempt failed"
         self._failing_webhooks = Gauge("gig_webhooks_failing", text, labels, registry=registry)
-        text = "Age of the oldest event being delivered to an operator webhook"
+        text = "How long the oldest undelivered webhook message of any kind has waited"
         self._webhook_lag = Gauge("gig_webhook_lag_seconds", text, labels, registry=registry)
 
         self.loop = LoopMonitor(registry)

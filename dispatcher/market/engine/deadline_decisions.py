@@ -19,7 +19,7 @@ from dispatcher.market.ratings.decide import release_ratings
 from dispatcher.market.ratings.standing import change_standing_by_rule
 from dispatcher.market.reservations.decide import end_reservation_or_offer
 from dispatcher.market.reservations.steps import ReservationStep
-from dispatcher.market.rounds.offers import build_answer, build_withdrawal, get_open_offers
+from dispatcher.market.rounds.offers import NEVER_ARRIVED, build_answer, build_withdrawal, get_open_offers
 from dispatcher.market.series.decide import place_due_jobs
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.drafts import Drafts
@@ -94,6 +94,8 @@ def _close_offers(state: MarketState, kind: Due, subject_id: str, now_us: int) -
         offer = state.offers.open[subject_id]
         if state.outages.measure_downtime_us(timestamp_us(offer.make_time), now_us):  # the answer may have been sent
             return [build_withdrawal(offer, WAS_DOWN)]
+        if state.phones and state.phones.has_missed(offer):
+            return [build_withdrawal(offer, NEVER_ARRIVED)]
         return [build_answer(offer, pb.OFFER_OUTCOME_TIMED_OUT, "no answer in time")]
     if kind is Due.WAIT:
         offers = get_open_offers(state, state.jobs[subject_id].offer_id)

@@ -5,7 +5,7 @@ from dispatcher.core.times import timestamp_us
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import PICKUP
 from dispatcher.market.rounds.bookings import find_planned_couriers
-from dispatcher.market.rounds.offers import get_other_offers, with_plan
+from dispatcher.market.rounds.offers import NEVER_ARRIVED, get_other_offers, with_plan
 from dispatcher.market.shared import reservations
 from dispatcher.market.shared.conduct import record_conduct
 from dispatcher.market.shared.queue_rules import stop_return_time
@@ -82,6 +82,9 @@ def offer_made(state: MarketState, event: Event) -> None:
     refresh_courier(state, courier)
 
 
+_UNANSWERED = pb.OFFER_OUTCOME_TIMED_OUT, pb.OFFER_OUTCOME_WITHDRAWN
+
+
 def offer_answered(state: MarketState, event: Event) -> None:
     body = event.offer_answered
     offer = state.offers.open.pop(body.offer_id)
@@ -107,8 +110,8 @@ def offer_answered(state: MarketState, event: Event) -> None:
             else:
                 return_to_queue(state, job)
 
-            if body.outcome != pb.OFFER_OUTCOME_WITHDRAWN:
-                unconfirmed = body.assigned and body.outcome == pb.OFFER_OUTCOME_TIMED_OUT
+            if body.outcome != pb.OFFER_OUTCOME_WITHDRAWN or body.reason == NEVER_ARRIVED:  # try somebody else
+                unconfirmed = body.assigned and body.outcome in _UNANSWERED
                 exclude_courier(state, offered_job.job_id, body.courier_id, unconfirmed=unconfirmed)
             if courier.hourly_wage and body.outcome == pb.OFFER_OUTCOME_DECLINED:
                 note_setback(state, offered_job.job_id, body.courier_id, body.reason)

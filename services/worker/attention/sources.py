@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from time import monotonic, time
 from typing import Any, Self
@@ -91,6 +91,7 @@ class OverviewSources:
     live_jobs: LiveJobs
     last_round: LastRound
     sessions: Sessions
+    list_paused_webhooks: Callable[[], Sequence[str]]
     quarantines: tuple[Quarantine, ...]
 
 
@@ -297,6 +298,20 @@ def find_clock_skew(runtime: MarketRuntime) -> Iterator[pb.AttentionItem]:
             kind=pb.ATTENTION_KIND_CLOCK_SKEW,
             since=timestamp(runtime.clock.now() // SECOND * SECOND),
             sentence=sentence,
+        )
+
+
+def find_paused_webhooks(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
+    """Yield an item for each paused webhook that would carry offers."""
+    for name in sources.list_paused_webhooks():
+        yield pb.AttentionItem(
+            id=sources.runtime.market.derive_id("webhook paused", name),
+            kind=pb.ATTENTION_KIND_WEBHOOK_PAUSED,
+            subject=name,
+            sentence=(
+                f"The webhook {name} is paused, so couriers whose phones sleep may get no offers. "
+                "Run `gig webhooks list` to see why, and `gig webhooks set` to resume it."
+            ),
         )
 
 

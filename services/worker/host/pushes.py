@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from http import HTTPStatus
 from operator import countOf
+from typing import Protocol
 
 import aiohttp
 from yarl import URL
@@ -49,6 +50,16 @@ SHIFT_S = 12 * 3600
 ENDED_STATUSES = HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND, HTTPStatus.GONE
 
 
+class Backend(Protocol):
+    """The operator's backend, which wakes native apps and is reached through webhooks."""
+
+    def delivers_offers(self) -> bool: ...
+
+    def has_failed_to_deliver(self, offer: pb.Offer) -> bool: ...
+
+    def send_alert(self, courier_id: str, alert: Alert, language: str, until_us: int) -> None: ...
+
+
 class Pushes:
     """The push subscriptions of one market.
 
@@ -56,7 +67,7 @@ class Pushes:
         market: Returns the current in-memory market.
         database: Stores the subscriptions.
         clock: The market's clock.
-        delivers_offers: Returns whether a healthy webhook passes offers to the operator's backend.
+        backend: Returns the operator's backend.
         allow_private: Whether to allow endpoints on private networks.
 
     Attributes:
@@ -68,19 +79,20 @@ class Pushes:
         market: Callable[[], Market],
         database: Database,
         clock: MarketClock,
-        delivers_offers: Callable[[], bool],
+        backend: Callable[[], Backend],
         *,
         allow_private: bool,
     ) -> None:
         self._market = market
         self._clock = clock
-        self._delivers_offers = delivers_offers
+        self._backend = backend
         self._allow_private = allow_private
         self._store = database.store
         self._pool = database.pool
         self._market_id = database.store.market_id
 
         self.records: dict[str, list[pb.KeptSubscription]] = {}
+        self._fetched_ids: set[str] = set()
         self._writing = asyncio.Lock()
         self._session: aiohttp.ClientSession | None = None
         # Maps each running task to its courier ID.
@@ -109,7 +121,22 @@ class Pushes:
     def can_wake(self, courier_id: str) -> bool:
         """Return whether an offer would reach a courier's sleeping phone."""
         records = self.get_subscriptions(courier_id)
-        return any(record.HasField("subscription") or self._delivers_offers() for record in records)
+        return any(record.HasField("subscription") or self._backend().delivers_offers() for record in records)
+
+    def note_fetched(self, offer: pb.Offer) -> None:
+        """Record that a courier's app has fetched an open offer."""
+        open_offers = queries.offers(self._market())
+        self._fetched_ids = {offer_id for offer_id in self._fetched_ids if offer_id in open_offers} | {offer.offer_id}
+
+    def has_failed_to_announce(self, offer: pb.Offer) -> bool:
+        """Return whether a courier relies on the backend to hear of an open offer, and it never got there.
+
+        A failed Web Push is no excuse, because the courier chooses that endpoint.
+        """
+        records = self.get_subscriptions(offer.courier_id)
+        if not records or any(record.HasField("subscription") for record in records):
+            return False
+        return offer.offer_id not in self._fetched_ids and self._backend().has_failed_to_deliver(offer)
 
     def _is_valid(self, courier_id: str, record: pb.KeptSubscription) -> bool:
         market = self._market()
@@ -182,9 +209,16 @@ class Pushes:
         if self._store.is_rehearsal:
             return
 
+        language = None  # that of the last app to ask for the backend
         for record in self.get_subscriptions(courier_id):
             if record.HasField("subscription"):
                 self._start(courier_id, partial(self._deliver, courier_id, record, alert, until_us))
+            else:
+                language = record.language
+
+        if language is not None:
+            until_us = until_us or self._clock.now() + round(DEFAULT_TTL_S * self._clock.speed) * SECOND
+            self._backend().send_alert(courier_id, alert, language, until_us)
 
     def _start(self, courier_id: str, work: Callable[[], Awaitable[None]]) -> None:
         if len(self._tasks) >= MAX_SENDING or countOf(self._tasks.values(), courier_id) >= MAX_SENDING_PER_COURIER:
@@ -244,9 +278,13 @@ def get_push_host(record: pb.KeptSubscription) -> str:
     return str(URL(record.subscription.endpoint).raw_host) if record.HasField("subscription") else "webhook"
 
 
+def describe_alert(alert: Alert, language: str) -> dict[str, str]:
+    """Return an alert's kind and its translated text."""
+    return {"kind": alert.name.lower(), "title": CATALOGUE.language(language).gettext(alert.value)}
+
+
 def _build_message(record: pb.KeptSubscription, alert: Alert, seed: bytes) -> tuple[bytes, dict[str, str]]:
-    title = CATALOGUE.language(record.language).gettext(alert.value)
-    content = {"kind": alert.name.lower(), "title": title, "url": record.subscription.page_url}
+    content = {**describe_alert(alert, record.language), "url": record.subscription.page_url}
     return seal_message(record.subscription, json.dumps(content).encode(), seed)
 
 

@@ -4,7 +4,7 @@ import asyncio
 import time
 from typing import override
 
-from dispatcher.core.times import SECOND, timestamp_us
+from dispatcher.core.times import timestamp_us
 from dispatcher.log.feed_events import FeedRedaction, as_json, get_feed_decimals
 from dispatcher.log.sql import query
 from dispatcher.market import queries
@@ -23,8 +23,12 @@ class EventDelivery(Delivery):
         super().__init__(endpoint)
         self._cursor = self._row["cursor"]
         self._attempts = Attempts()
-        # The age of the current event at its last delivery attempt, in seconds of market time.
-        self.lag_s = 0.0
+        self._current_us: int | None = None
+
+    @property
+    @override
+    def oldest_us(self) -> int | None:
+        return self._current_us
 
     @override
     def note(self, applied: AppliedEvent) -> None:
@@ -44,12 +48,13 @@ class EventDelivery(Delivery):
 
     async def _deliver_next(self, sender: Sender) -> bool:
         """Try to deliver the next events. Return False if none are pending."""
-        await asyncio.sleep(self._attempts.due_s - time.monotonic())
+        await asyncio.sleep(self.not_before_s - time.monotonic())
+        await self._endpoint.wait_for_retry(self._attempts, is_probe=True)
         runtime = self._runtime
         market = self._runtime.market
         waiting = runtime.durable_sequence - self._cursor
         if waiting <= 0:
-            self.lag_s = 0.0
+            self._current_us = None
             return False
 
         events = await runtime.database.store.read_batch(self._cursor, min(waiting, BATCH_SIZE))
@@ -57,12 +62,13 @@ class EventDelivery(Delivery):
         for event in events:
             is_wanted = self._wants(event.WhichOneof("body") or "")
             if is_wanted:
-                self.lag_s = (runtime.clock.now() - timestamp_us(event.time)) / SECOND
+                self._current_us = timestamp_us(event.time)
                 # Include the time, because a sequence number can be reused after a restore.
                 message_id = market.derive_id("webhook", str(event.sequence), str(timestamp_us(event.time)))
                 body = as_json(runtime.market_id, redaction.redact(event))
                 if not await self._endpoint.attempt(self, sender, (message_id, body), self._attempts):
                     break
+                self._attempts = Attempts()
 
             if is_wanted or event is events[-1]:
                 await self._pool.execute(query("advance_webhook"), self._row["webhook_id"], event.sequence)

@@ -99,17 +99,21 @@ async def test_the_push_example_forwards_only_signed_messages() -> None:
     )
     try:
         await process.stdout.readuntil(b"quit)\n")
-        offer = json.dumps({"type": "offer_opened", "data": {"courier_id": "bo", "offer": {"offer_id": "o"}}}).encode()
+        data = {"courier_id": "bo", "kind": "offer", "title": "Work", "expire_time": "2026-01-01T10:00:20Z"}
+        offer = json.dumps({"type": "courier_alert", "timestamp": "2026-01-01T10:00:02Z", "data": data}).encode()
         async with Sender(allow_private=True) as sender:
             assert (await sender.send(url, "whsec_b3RoZXI=", "forged", offer)).status == 401
             assert (await sender.send(url, SECRET, *build_test_event())).is_accepted
             assert (await sender.send(url, SECRET, "one", offer)).is_accepted
-            for number, holder in enumerate([{"courier_id": "bo"}, {}]):  # the job is assigned, then taken away
-                job = {"job_id": "j", "client_id": "ann", "state": "any", **holder}
+            for number, state in enumerate(["QUEUED", "ASSIGNED", "ASSIGNED", "CANCELLED"]):
+                job = {"job_id": "j", "client_id": "ann", "courier_id": "bo", "state": f"JOB_STATE_{state}"}
                 update = json.dumps({"type": "job_updated", "data": {"job": job}}).encode()
                 assert (await sender.send(url, SECRET, f"job-{number}", update)).is_accepted
-        pushes = [(await process.stdout.readline()).decode().partition(":")[0] for _ in range(5)]
-        assert pushes == ["Push offer_opened to bo", *["Push job_updated to ann", "Push check_jobs to bo"] * 2]
+        assert [(await process.stdout.readline()).decode().strip() for _ in range(3)] == [
+            "Push offer to bo: Work (ttl 18 s)",
+            "Push job_updated to ann: Your driver is on the way (ttl 3600 s)",
+            "Push job_updated to ann: Your ride was cancelled (ttl 3600 s)",
+        ]
     finally:
         process.kill()
         await process.wait()

@@ -19,6 +19,7 @@ from gig.v1 import pb
 from gig.v1.webhook_service_pb2_grpc import WebhookServiceStub
 from services.cli.main import app
 from services.worker.host import devices
+from services.worker.webhooks import delivery, job_delivery
 from services.worker.webhooks.delivery import WebhookOptions
 from services.worker.webhooks.sending import Retries
 from tests.support.hand_market import HandMarket, hand_market
@@ -291,3 +292,68 @@ async def test_an_upgrade_keeps_the_place_of_each_stored_webhook(pool) -> None:
         await connection.execute(f"INSERT INTO webhook VALUES ('', 900), ('shop', 17); {migration}")
         rows = await connection.fetch("SELECT * FROM pg_temp.webhook ORDER BY client_id")
     assert [tuple(row) for row in rows] == [("", 900, 0), ("shop", 0, 17)]
+
+
+# --- Outages
+
+APP_JOBS = {"name": "apps", "kinds": ["job_updated"]}
+
+
+def measure_lag_s(served: Served) -> float:
+    return served.host._metrics.webhook_lag.collect()[0].samples[0].value
+
+
+@pytest.mark.parametrize("owner", [SHOP, BOOKS, APP_JOBS], ids=["shop", "events", "apps"])
+async def test_everything_is_due_once_the_endpoint_is_back(serving, owner, monkeypatch) -> None:
+    async with receiving(lambda _event: 503) as receiver, serving() as served:
+        for module in delivery, job_delivery:
+            monkeypatch.setattr(module, "PROBE_S", 0.01)
+        monkeypatch.setattr(job_delivery, "CHECK_S", 0.01)
+        served.host.webhooks.options = WebhookOptions(allow_private=True, retries=Retries(2, first_s=3600))
+        await served.set(receiver, **owner)
+        jobs = [await served.place() for _ in range(4)]
+        await served.market.pass_(90)
+        await receiver.until_attempts(len(receiver.attempts) + 6)  # probes don't use up the two attempts
+        assert measure_lag_s(served) == 90
+
+        receiver.behaviour = accept
+        await receiver.until(len(jobs))
+    assert sorted(jobs_in(receiver)) == sorted(jobs)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+async def test_a_live_job_goes_before_the_backlog_of_ended_ones(serving, restarts: bool) -> None:
+    async with receiving(lambda _event: HANG if restarts else 503) as receiver, serving() as served:
+        served.host.webhooks.options = WebhookOptions(allow_private=True, retries=Retries(first_s=3600))
+        await served.set(receiver, **SHOP)
+        for _ in range(3):
+            await served.call(pb.CancelJobRequest(job_id=await served.place(), **SHOP))
+        live = [await served.place()]
+        await receiver.until_attempts(1 if restarts else 4)
+
+        receiver.behaviour = accept
+        if restarts:
+            await served.set(receiver, **SHOP)
+        else:
+            live.insert(0, await served.place())
+        await receiver.until(3 + len(live))
+    assert jobs_in(receiver)[: len(live)] == live
+
+
+async def test_a_job_that_is_always_refused_is_not_repeated_with_every_other(serving, monkeypatch) -> None:
+    monkeypatch.setattr(job_delivery, "CHECK_S", 0.001)
+    refusals = []
+
+    def refuse_first(event: dict) -> int:
+        if event["data"]["job"]["number"] != "1":
+            return 200
+        refusals.append(event)
+        return 500
+
+    async with receiving(refuse_first) as receiver, serving() as served:
+        served.host.webhooks.options = WebhookOptions(allow_private=True, retries=Retries(first_s=3600))
+        await served.set(receiver, **SHOP)
+        for accepted in range(6):
+            await served.place()
+            await receiver.until_attempts(accepted + min(accepted + 1, 2))
+    assert len(refusals) == 2

@@ -20,7 +20,7 @@ from tests.support.receiving import HANG, Receiver, accept, receiving
 from tests.support.signing import WALLET
 from tests.support.stream import go_online
 
-APPS = {"name": "apps", "kinds": ["job_updated", "offer_opened", "offer_closed"]}
+APPS = {"name": "apps", "kinds": ["job_updated", "courier_alert", "offer_opened", "offer_closed"]}
 OFFERS = {"name": "apps", "kinds": ["offer_opened", "offer_closed"]}
 RULES = """
 couriers = { contact_limit = "60s", position_limit = "1800s", silence_limit = "7200s" }
@@ -240,3 +240,87 @@ async def test_a_break_that_an_offer_asks_for_holds_back_no_job(serving) -> None
 
         await apps.call(pb.CancelJobRequest(job_id=job_id, client_id="ann"))
         assert (await backend.find(has_state("CANCELLED")))["data"]["job"]["job_id"] == job_id
+
+
+# --- Alerts and outages
+
+ALERTS = {"name": "apps", "kinds": ["courier_alert"]}
+
+
+async def get_offer(apps: Apps) -> pb.Offer:
+    return (await apps.call_as("courier", "bo", pb.GetCourierRequest(courier_id="bo"))).offer
+
+
+async def test_a_phone_rings_for_an_offer_and_a_cancellation_and_nothing_else(serving) -> None:
+    async with receiving() as backend, serving() as apps:
+        await apps.set(backend, **ALERTS)
+        await apps.fall_asleep("bo")
+        wake = pb.SetPushSubscriptionRequest(courier_id="bo", through_webhook=True)
+        await apps.market.couriers.SetPushSubscription(wake, metadata=[("accept-language", "fr")])
+        job_id = await apps.place("ann")
+        await apps.market.round()
+        await backend.until(1)
+
+        offer = await get_offer(apps)
+        answer = {"offer_id": offer.offer_id, "answer": "ANSWER_ACCEPT"}
+        await apps.market.couriers.AnswerOffer(pb.AnswerOfferRequest(request_id="yes", courier_id="bo", answer=answer))
+        await apps.call(pb.CancelJobRequest(job_id=job_id, client_id="ann"))
+        await backend.until(2)
+
+    rung, cancelled = (message["data"] for message in backend.accepted)
+    title = "Vous avez une nouvelle offre"
+    assert rung == {
+        "courier_id": "bo",
+        "kind": "offer",
+        "title": title,
+        "expire_time": offer.expire_time.ToJsonString(),
+    }
+    assert cancelled["kind"] == "cancellation"
+
+
+@pytest.mark.parametrize(
+    ("failing", "fetches", "outcome"),
+    [
+        ((), False, "TIMED_OUT"),
+        (("courier_alert", "offer_opened"), False, "WITHDRAWN"),
+        (("courier_alert",), False, "WITHDRAWN"),
+        (("courier_alert", "offer_opened"), True, "TIMED_OUT"),
+    ],
+)
+async def test_only_an_offer_that_reached_the_phone_counts_as_ignored(serving, failing, fetches, outcome) -> None:
+    async with receiving(lambda message: 503 if message["type"] in failing else 200) as backend, serving() as apps:
+        await apps.set(backend, **APPS)
+        await apps.fall_asleep("bo")
+        await apps.place("ann")
+        await apps.market.round()
+        if fetches:
+            await get_offer(apps)
+        if not failing:
+            await asyncio.gather(*apps.host.webhooks._by_name["apps"].offers._latest.values())
+
+        await apps.market.pass_(21)
+        await apps.until_reachable(expected=True)
+        await apps.market.round()  # the job waits for somebody else, instead of going round in circles
+        events = await apps.market.log()
+
+    answers = [event.offer_answered.outcome for event in events if event.HasField("offer_answered")]
+    assert answers == [pb.OfferOutcome.Value(f"OFFER_OUTCOME_{outcome}")]
+    assert sum(event.HasField("offer_made") for event in events) == 1
+
+
+async def test_only_a_410_pauses_a_webhook_with_offers_and_the_desk_shows_it(serving) -> None:
+    async def list_paused() -> list[str]:
+        request = pb.ListAttentionRequest(kind=pb.ATTENTION_KIND_WEBHOOK_PAUSED)
+        async with AsyncOperatorClient(apps.target, "olu", WALLET.token("operator", "olu")) as client:
+            return [item.subject for item in (await client.call(request)).items]
+
+    async with receiving(lambda _message: 503) as backend, serving() as apps:
+        apps.host.webhooks.options = WebhookOptions("", True, Retries(2, 0.001, 0.001))
+        await apps.set(backend, name="apps", kinds=["job_updated", "job_placed", "courier_alert"])
+        await apps.place("ann")
+        await backend.until_attempts(10)
+        assert await list_paused() == []
+
+        backend.behaviour = lambda _message: 410
+        await apps.paused()
+        assert await list_paused() == ["apps"]
