@@ -27,6 +27,8 @@ LATTICE = 8
 MIN_SIDE_POINTS = 12
 # The number of points that stand for one side of a square.
 SPOTS = 16
+# From this H3 resolution, a cell is at most 400 m across, so it has no sides worth telling apart.
+SMALL_RESOLUTION = 9
 CACHE_SIZE = 16_384
 # About 3,000 km² at the default resolution. Most of a larger map never has a courier.
 MAX_PREPARED_CELLS = 4096
@@ -61,6 +63,9 @@ class RoadGrid(Grid):
     def _find_centre(self, cell: int) -> Point:
         """Return a central point on the side of a cell that has most of its streets."""
         resolution = h3_int.get_resolution(cell)
+        if resolution >= SMALL_RESOLUTION:
+            return cell_centre(cell)
+
         points = np.array([cell_centre(child) for child in sorted(h3_int.cell_to_children(cell, resolution + 2))])
         points = self._keep_streets(points[cells_at(*points.T, resolution) == cell])
         latitude, longitude = points[_find_middle(*self._measure_between(points))].tolist()

@@ -1,7 +1,7 @@
 """The areas that a road network's routes avoid: reading them, storing them, and finding what they cut off."""
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 import numpy as np
@@ -57,6 +57,11 @@ def save_closures(closures: Closures, folder: Path) -> None:
     (folder / FILE).write_text(json.dumps({profile.name: area.wkt for profile, area in closures.items()}), "utf-8")
 
 
+def has_closures(network: Path) -> bool:
+    """Return whether a prepared network avoids any area."""
+    return (get_network_folder(network) / FILE).exists()
+
+
 def find_unclosed(zones: Iterable[Zone], table: RoadTable) -> list[Zone]:
     """Return the zones that bar one of a network's profiles, although its routes do not avoid them."""
     file = get_network_folder(table.path) / FILE
@@ -72,20 +77,28 @@ def find_unclosed(zones: Iterable[Zone], table: RoadTable) -> list[Zone]:
     ]
 
 
-def describe_closure(streets: Sequence[Street], area: shapely.Geometry, profile: Profile) -> str | None:
-    """Return a warning if an area closes none of a profile's streets, or cuts some off from the rest."""
+def describe_closure(streets: Sequence[Street], area: shapely.Geometry, profile: Profile) -> Iterator[str]:
+    """Yield a warning for each part of an area that closes no street, and if it cuts some off from the rest."""
     name = profile.name.lower()
     segments = np.concatenate([np.stack([street.positions[:-1], street.positions[1:]], axis=1) for street in streets])
-    is_closed = shapely.intersects(area, shapely.linestrings(np.flip(segments, axis=2)))
-    if not is_closed.any():
-        return f"{name}: the closed zones contain no street. GeoJSON positions are [longitude, latitude]"
+    parts = shapely.get_parts(area)
+    lines = shapely.linestrings(np.flip(segments, axis=2))
+    hit_parts, hit_lines = shapely.STRtree(lines).query(parts, predicate="intersects")
+    for part in np.delete(parts, hit_parts):
+        place = f"{part.centroid.y:.4f}, {part.centroid.x:.4f}"
+        yield f"{name}: the closed zone at {place} contains no street. GeoJSON positions are [longitude, latitude]"
+
+    is_closed = np.isin(np.arange(lines.size), hit_lines)
+    if is_closed.all():
+        yield f"{name}: the closure covers the whole map, so routes have nowhere else to go"
+        return
 
     metres, point = _find_cut_off(segments, is_closed)
     if metres < MIN_CUT_OFF_M:
-        return None
-    return (
+        return
+    yield (
         f"{name}: the closure cuts the map in two. Routes to {metres / 1000:.1f} km of streets around {point[0]:.4f},"
-        f" {point[1]:.4f} still cross it, at their usual price. If there is a way round, use a larger extract"
+        f" {point[1]:.4f} cross it where it is narrowest. Leave a gap for each crossing, or use a larger extract"
     )
 
 

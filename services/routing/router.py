@@ -21,6 +21,7 @@ from geo.travel.models import Profile
 from geo.travel.roads.files import get_network_folder
 from geo.travel.roads.model import Route, RouteQuery
 from geo.units import Point
+from services.local.closures import has_closures
 from services.local.osrm import get_graph_path
 from services.routing.client import RouterClient, RouterKind, new_session
 from services.routing.servers import OwnServer, WatchedServer
@@ -181,7 +182,8 @@ class Routers:
         }
 
     def _build_own_server(self, network: Path, profile: Profile) -> OwnServer:
-        name = f"osrm-routed for {network.name} ({profile.name.lower()})"
+        closures = " with closed roads" if has_closures(network) else ""
+        name = f"osrm-routed for {network.name}{closures} ({profile.name.lower()})"
         return OwnServer(
             name, self._build_client(""), self._request_seconds, get_graph_path(get_network_folder(network), profile)
         )

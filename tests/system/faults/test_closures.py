@@ -61,7 +61,7 @@ def maps(tmp_path_factory) -> tuple[Path, Path]:
     ("zones", "exit_code", "message"),
     [
         ((bridge(0), bridge(4)), 0, "the closure cuts the map in two"),
-        ((bridge(2),), 0, "the closed zones contain no street"),
+        ((bridge(2),), 0, "contains no street"),
         ((bridge(0, rule=None),), 1, "no zone closes a road"),
         ((bridge(0, vehicles=["van"]),), 1, "no zone closes a road"),
         ((bridge(0, until="15:00"),), 1, "'until' has no effect"),

@@ -345,9 +345,9 @@ async def test_a_job_that_is_always_refused_is_not_repeated_with_every_other(ser
     refusals = []
 
     def refuse_first(event: dict) -> int:
-        if event["data"]["job"]["number"] != "1":
+        if refusals and event["data"]["job"]["job_id"] != refusals[0]:
             return 200
-        refusals.append(event)
+        refusals.append(event["data"]["job"]["job_id"])
         return 500
 
     async with receiving(refuse_first) as receiver, serving() as served:

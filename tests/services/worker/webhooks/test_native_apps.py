@@ -296,6 +296,7 @@ async def test_only_an_offer_that_reached_the_phone_counts_as_ignored(serving, f
         if fetches:
             await get_offer(apps)
         if not failing:
+            await backend.until(3)
             await asyncio.gather(*apps.host.webhooks._by_name["apps"].offers._latest.values())
 
         await apps.market.pass_(21)
