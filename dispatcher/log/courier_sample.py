@@ -22,6 +22,8 @@ _SKIPPED_KINDS = frozenset(
         *("review_statement_added", "review_claimed", "review_opinion_given"),
     }
 )
+# The events that one query covers, so that it stays well within the statement timeout.
+EVENTS_PER_QUERY = 200_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +65,11 @@ async def read_sample(
     rows = await log.database.fetch(query("jobs_of_couriers"), log.market_id, after, [*courier_ids])
     job_ids = {POLICY_HISTORY_ID, *started_job_ids, *(row["job_id"] for row in rows)}
     job_sequences = await _find_job_sequences(log, after, job_ids)
-    rows = await log.database.fetch(query("sequences_without_jobs"), log.market_id, after)
+    rows = []
+    for start in range(after, await log.length(), EVENTS_PER_QUERY):
+        rows += await log.database.fetch(
+            query("sequences_without_jobs"), log.market_id, start, start + EVENTS_PER_QUERY
+        )
 
     known_ids = set[str]()
     async for event in _read_among(log, {*job_sequences, *(row["sequence"] for row in rows)}):

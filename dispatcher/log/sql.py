@@ -38,7 +38,8 @@ def is_outage(error: BaseException) -> bool:
 @cache
 def query(name: str) -> str:
     """Return a query's SQL. In the files under ``queries/``, each query is preceded by a ``-- name: <name>`` line."""
-    return _load_queries()[name]
+    queries = _load_queries()
+    return queries[name].replace("{log_end}", queries["log_end"])
 
 
 @cache

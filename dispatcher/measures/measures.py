@@ -8,7 +8,7 @@ of the work, and with it every result, is the same however it is sliced.
 """
 
 import zlib
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Iterable, Iterator
 from dataclasses import fields, is_dataclass
 from functools import cache
@@ -77,7 +77,10 @@ class Measures:
         sequence: The sequence number of the last event passed to ``apply``, which may still be in the backlog.
         is_sliced: Whether long work is left in the backlog, for the owner to complete with ``run_slice``. Until then,
             ``records`` and the accumulators lag behind. Readings and snapshots never do, because they call ``finish``.
+        is_provisional: Whether the measures lack the market's history, so that only live counts may be shown.
     """
+
+    is_provisional = False
 
     def __init__(self, parts: dict[str, Any] | None = None, *, window: Window | None = None) -> None:
         """Create empty measures, or resume from existing state.
@@ -232,6 +235,11 @@ class Measures:
             records.week_start_us, records.week_end_us = calendar.find_week(records, from_us)
 
         records.set_next_due()
+
+    def count_jobs_by_state(self) -> Counter[str]:
+        """Return job counts by state. Provisional measures count only live jobs."""
+        counts = self.records.count_jobs_by_state()
+        return counts - self.records.count_outcomes() if self.is_provisional else counts
 
     def with_records(self, records: Records) -> Measures:
         """Return measures that share these accumulators, but have other records."""

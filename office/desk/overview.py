@@ -86,7 +86,8 @@ def build_overview(moment: Moment, cell_rows: Sequence[Mapping[str, Any]]) -> di
     reading = moment.reading
     records = reading.records
     policy = reading.records.policy
-    waits = reading[ClientWaits]
+    has_totals = not reading.measures.is_provisional
+    waits = reading[ClientWaits] if has_totals else ClientWaits()
 
     return {
         "market": moment.market.market_id,
@@ -101,7 +102,7 @@ def build_overview(moment: Moment, cell_rows: Sequence[Mapping[str, Any]]) -> di
         "currency_digits": get_currency_digits(policy.currency),
         "time_zone": policy.time_zone,
         "planar": policy.planar,
-        "jobs": records.count_jobs_by_state(),
+        "jobs": reading.measures.count_jobs_by_state(),
         "couriers": records.count_couriers_by_state(),
         "cells": cell_rows,
         "has_surge": queries.has_surge(moment.market),
@@ -110,8 +111,11 @@ def build_overview(moment: Moment, cell_rows: Sequence[Mapping[str, Any]]) -> di
         "mean_waits_s": {
             name: wait.mean for name, wait in (("accept", waits.accept), ("pickup", waits.pickup)) if wait.count
         },
-        "measures": {measure.slug: to_json_value(compute_public_value(measure, reading)) for measure in CATALOGUE},
-        "price_change": _summarise_price_change(reading),
+        "measures": {
+            measure.slug: to_json_value(compute_public_value(measure, reading)) if has_totals else None
+            for measure in CATALOGUE
+        },
+        "price_change": _summarise_price_change(reading) if has_totals else None,
         "zones": zlib.crc32(queries.zones_geojson(moment.market).encode()),
     }
 

@@ -4,14 +4,16 @@ import asyncio
 import logging
 import time
 from contextlib import suppress
+from datetime import UTC, datetime
 from importlib.metadata import version
 from pathlib import Path
 
 from prometheus_client import CollectorRegistry, Gauge
 
+from dispatcher.log.backup import BackupError
 from dispatcher.log.sql import DATABASE_ERRORS, load_migrations
 from services.backups.destination import Destination, check_may_migrate, find_destination, try_backup
-from services.backups.folder import read_newest_manifest
+from services.backups.folder import Manifest, check_backup, list_backups, read_newest_manifest
 from services.backups.writing import shares_disk
 from services.runtime.logs import redact_error
 from services.runtime.metrics import BackupStatus
@@ -23,6 +25,8 @@ log = logging.getLogger(__name__)
 # All durations are in wall-clock seconds.
 EVERY_S = 3600.0
 RETRY_S = 300.0
+# The share of the time that backups may take.
+MAX_TIME_SHARE = 0.25
 # The longest that an unresponsive disk can delay server startup.
 READ_LIMIT_S = 10.0
 # How often a restored copy checks whether it has gone live.
@@ -65,18 +69,34 @@ class BackupSchedule:
             if is_current and not needs_migration:
                 return
 
+        if await asyncio.to_thread(self._has_rollback_backup, newest):
+            log.info("starting without a new backup: a rollback would use the newest one in %s", self._folder)
+            return
+
         if self._destination.has_markets:
             log.info("%s has no backup from this version; backing up before starting", self._folder)
             await self._back_up()
             if needs_migration:
                 check_may_migrate(self._settings, self.status.failure)
 
+    def _has_rollback_backup(self, newest: Manifest | None) -> bool:
+        if not self._destination.can_roll_back_to(newest, datetime.now(UTC)):
+            return False
+        with suppress(BackupError, OSError):
+            return check_backup(list_backups(self._folder)[-1]) == newest
+        return False
+
     async def keep_backing_up(self) -> None:
-        """Back up whenever the newest backup is an hour old, and as soon as a copy goes live, until cancelled."""
+        """Back up every hour, or less often if backups are slow, and as soon as a copy goes live, until cancelled."""
+        every_s = EVERY_S
         while True:
-            await self._wait(min(self.status.newest_s + EVERY_S - time.time(), EVERY_S))
+            await self._wait(min(self.status.newest_s + every_s - time.time(), every_s))
+            began_s = time.monotonic()
             await self._back_up()
-            if self.status.failure:
+            if not self.status.failure:
+                every_s = max(EVERY_S, (time.monotonic() - began_s) / MAX_TIME_SHARE)
+            else:
+                every_s = EVERY_S
                 await self._wait(RETRY_S)
 
     async def _wait(self, seconds: float) -> None:

@@ -20,6 +20,11 @@ _CLASSES: dict[MetricKind, Any] = {
     MetricKind.HISTOGRAM: HistogramMetricFamily,
 }
 
+# The metrics that need no history, and so are exported while the measures are rebuilt.
+LIVE_METRICS = frozenset(
+    {"gig_jobs", "gig_couriers", "gig_market_time_seconds", "gig_policy_version", "gig_currency_minor_units"}
+)
+
 
 class MeasureCollector(Collector):
     """Collects the measures on each scrape. ``readings`` returns the current measures by market ID.
@@ -53,6 +58,8 @@ def _read_rows(metric: declaration.Metric, readings: Mapping[str, Reading]) -> l
     """Return one row per sample: (labels, value), or (labels, buckets, sum) for a histogram."""
     rows: list[tuple[Any, ...]] = []
     for market, reading in readings.items():
+        if reading.measures.is_provisional and metric.name not in LIVE_METRICS:
+            continue
         for labels, value in metric.read(reading).items():
             if isinstance(value, Histogram):
                 rows.append(([market, *labels], _build_buckets(value), value.total))

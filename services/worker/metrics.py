@@ -276,6 +276,12 @@ FAMILIES = (
     ),
     _Family(
         GaugeMetricFamily,
+        "gig_measures_rebuilding",
+        "1 while the measures are rebuilt from the log, during which most of them are not exported",
+        _single_value(lambda host: host.measures.is_provisional),
+    ),
+    _Family(
+        GaugeMetricFamily,
         "gig_projection_lag_events",
         "Committed events not yet applied to the projections",
         _single_value(lambda host: host.measures.sequence - host.memory.projector.sequence),

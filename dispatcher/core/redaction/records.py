@@ -32,7 +32,7 @@ def _redact_request(event: pb.Event, erased: Erased) -> None:
         event.ClearField("request")
         if call_key:
             event.request.call_key = hash_erased_call(call_key, digest)
-    elif event.request.subject_id == erased.person_id and _subject_is_person(event):
+    elif event.request.subject_id == erased.person_id and names_person_in_request(event):
         event.request.subject_id = erased.pseudonym
 
 
@@ -84,7 +84,7 @@ _ABOUT_PEOPLE = frozenset(body for body, kind in EVENT_KINDS.items() if kind.abo
 _ANSWERS = (pb.OFFER_OUTCOME_ACCEPTED, pb.OFFER_OUTCOME_DECLINED)
 
 
-def _subject_is_person(event: pb.Event) -> bool:
+def names_person_in_request(event: pb.Event) -> bool:
     """Return whether the request's ``subject_id`` refers to a person."""
     if event.HasField("operator_acted"):  # the subject may be a job or zone that happens to share the person's ID
         intervention = event.operator_acted.intervention

@@ -20,7 +20,7 @@ RETURNING epoch, pg_notify('gig_writer', market_id)
 
 -- name: epochs
 SELECT market_id, epoch, last_sequence, coalesce(projection.sequence, 0) AS projected_sequence
-FROM market LEFT JOIN projection USING (market_id) WHERE market_id = ANY($1::text[])
+FROM {log_end} AS log LEFT JOIN projection USING (market_id) WHERE market_id = ANY($1::text[])
 
 -- name: set_epoch
 UPDATE market SET epoch = $3 WHERE market_id = $1 AND epoch = $2 RETURNING epoch
@@ -96,9 +96,10 @@ UPDATE market SET uses_roads = $2 WHERE market_id = $1 AND uses_roads IS DISTINC
 -- name: set_served_time
 -- Only the writer with the epoch $2 can set it, and only if the log has its events up to $3, which include the record
 -- of the previous outage. It waits for neither a lock nor a replica, because appends would queue behind it.
-UPDATE market SET served_time = $4
+UPDATE market SET served_time = $4, last_sequence = greatest(last_sequence, $3)
 WHERE market_id = (
-    SELECT market_id FROM market WHERE market_id = $1 AND epoch = $2 AND last_sequence >= $3
+    SELECT market_id FROM market
+    WHERE market_id = $1 AND epoch = $2 AND (SELECT coalesce(max(sequence), 0) FROM event WHERE market_id = $1) >= $3
     FOR NO KEY UPDATE SKIP LOCKED
 )
 RETURNING set_config('synchronous_commit', 'local', true)

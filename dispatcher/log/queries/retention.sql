@@ -12,6 +12,11 @@ ON CONFLICT (market_id, stage) DO UPDATE SET sequence = excluded.sequence, place
 SELECT pg_advisory_xact_lock(hashtextextended($1, 7164190002))
 
 -- name: note_rewriting
+-- The caller keeps the log's index right, so it stays valid if it was.
+WITH kept AS (
+    UPDATE log_index SET rewriting = greatest(rewriting, $2)
+    WHERE market_id = $1 AND rewriting = coalesce((SELECT sequence FROM rewriting WHERE market_id = $1), 0)
+)
 INSERT INTO rewriting (market_id, sequence) VALUES ($1, $2)
 ON CONFLICT (market_id) DO UPDATE SET sequence = greatest(rewriting.sequence, excluded.sequence)
 
@@ -56,9 +61,9 @@ ORDER BY entered DESC LIMIT $6
 -- One statement, so that the reviews are those that were open at this sequence. Serving or restoring a market creates
 -- its projection row. A bare log has no job histories by which to return to a job, so its reviews are not read.
 SELECT
-    coalesce(projection.sequence, market.last_sequence) AS sequence,
+    coalesce(projection.sequence, log.last_sequence) AS sequence,
     ARRAY(SELECT body FROM review WHERE market_id = $1 AND NOT decided) AS bodies
-FROM market LEFT JOIN projection USING (market_id) WHERE market_id = $1
+FROM {log_end} AS log LEFT JOIN projection USING (market_id) WHERE market_id = $1
 
 -- name: reviews_decided_after
 SELECT sequence, body FROM review WHERE market_id = $1 AND decided AND sequence > $2 ORDER BY sequence LIMIT $3

@@ -21,7 +21,8 @@ WHERE market_id = $1 AND sequence > $2 AND courier_id = ANY($3::text[])
 SELECT DISTINCT sequence FROM job_history WHERE market_id = $1 AND sequence > $2 AND job_id = ANY($3::text[])
 
 -- name: sequences_without_jobs
--- The projected events that are rounds, or are in no job's history.
-SELECT sequence FROM generate_series($2::bigint + 1, (SELECT sequence FROM projection WHERE market_id = $1)) AS sequence
+-- The projected events that are rounds, or are in no job's history, up to $3.
+SELECT sequence
+FROM generate_series($2::bigint + 1, least($3::bigint, (SELECT sequence FROM projection WHERE market_id = $1))) AS sequence
 EXCEPT
-SELECT sequence FROM job_history WHERE market_id = $1 AND sequence > $2 AND kind <> 'round_settled'
+SELECT sequence FROM job_history WHERE market_id = $1 AND sequence > $2 AND sequence <= $3 AND kind <> 'round_settled'

@@ -6,7 +6,7 @@
 -- before each month in UTC, and thus before that month in every time zone.
 WITH saved AS (
     INSERT INTO snapshot (market_id, sequence, body, measures)
-    SELECT market_id, $3, $4, $5 FROM market WHERE market_id = $1 AND epoch = $2 AND last_sequence >= $3
+    SELECT market_id, $3, $4, $5 FROM {log_end} AS log WHERE market_id = $1 AND epoch = $2 AND last_sequence >= $3
     ON CONFLICT (market_id, sequence) DO UPDATE SET body = excluded.body, measures = excluded.measures
 ), older AS (
     SELECT
@@ -42,6 +42,9 @@ UPDATE snapshot SET body = $3, measures = $4 WHERE market_id = $1 AND sequence =
 
 -- name: snapshot_before
 SELECT body, measures FROM snapshot WHERE market_id = $1 AND sequence < $2 ORDER BY sequence DESC LIMIT 1
+
+-- name: snapshot_measures
+SELECT measures FROM snapshot WHERE market_id = $1 AND sequence = $2
 
 -- name: snapshot_sequences
 SELECT sequence FROM snapshot WHERE market_id = $1 ORDER BY sequence DESC

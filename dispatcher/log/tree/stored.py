@@ -1,6 +1,8 @@
 """Store the Merkle tree in PostgreSQL and fetch hashes for proofs. An event is "sealed" once its hash is stored."""
 
-from collections.abc import Sequence
+import json
+import zlib
+from collections.abc import Iterable, Sequence
 
 from dispatcher.core.errors import DamagedLog
 from dispatcher.log.sql import Connection, query, transaction
@@ -11,8 +13,10 @@ from dispatcher.log.tree.merkle import HASH_BYTES, compute_root, find_peaks
 # Events sealed per transaction. A full batch takes a few seconds.
 SEAL_BATCH = 20_000
 
-# Caches each market's log rewrite version and the tree that this process last extended. Without the cache, every
-# batch would have to read one event per person.
+# The tree's people are stored again once this many events have introduced new ones. Loading reads those events.
+MAX_INTRODUCTIONS = 2_000
+
+# Caches each market's log rewrite version and the tree that this process last extended.
 _recent: dict[str, tuple[str, LogTree]] = {}
 
 
@@ -80,15 +84,39 @@ async def seal_batch(connection: Connection, market_id: str) -> bool:
 
 
 async def _load(log: LogReader, size: int, chain: bytes) -> LogTree:
-    """Load the stored tree, renumbering people from the events in which they first appear."""
+    """Load the stored tree, with its stored people and those whom later events introduce."""
     [peaks] = await fetch_hashes(log, [find_peaks(range(size))])
     tree = LogTree(size=size, chain=chain, peaks=peaks)
 
-    sequences = [row["sequence"] for row in await log.database.fetch(query("introductions"), log.market_id)]
+    after, names = await fetch_people(log)
+    tree.people = {name: number for number, name in enumerate(names, start=1)}
+
+    sequences = [row["sequence"] for row in await log.database.fetch(query("introductions"), log.market_id, after)]
     for first in range(0, len(sequences), READ_BATCH):
         for event in await log.read_among(sequences[first : first + READ_BATCH]):
             encode_event(event, tree.people)
     return tree
+
+
+async def fetch_people(log: LogReader) -> tuple[int, list[str]]:
+    """Return the number of events that the stored people cover, and their IDs in the order of their numbers."""
+    row = await log.database.fetchrow(query("tree_people"), log.market_id)
+    return (row["people_until"], json.loads(zlib.decompress(row["people"]))) if row else (0, [])
+
+
+def pack_people(names: Iterable[str]) -> bytes:
+    """Return the stored form of the tree's people, given in the order of their numbers."""
+    return zlib.compress(json.dumps([*names]).encode(), 1)
+
+
+async def save_people(connection: Connection, market_id: str, epoch: int) -> None:
+    """Store the people of the tree that ``seal_batch`` has just extended, if many are new.
+
+    No erasure may have run since that call began.
+    """
+    if await connection.fetchval(query("count_new_people"), market_id) >= MAX_INTRODUCTIONS:
+        _, tree = _recent[market_id]
+        await connection.execute(query("save_tree_people"), market_id, epoch, tree.size, pack_people(tree.people))
 
 
 async def build_whole_tree(log: LogReader) -> LogTree:

@@ -11,10 +11,11 @@ import {
   nameOf,
 } from "/assets/month/amounts.js";
 import { openPeriod } from "/assets/month/period.js";
+import { MORE_ROWS, OPEN, Periods } from "/assets/month/periods.js";
 import { download, settle, wholeList } from "/assets/month/requests.js";
 import { wagesSection } from "/assets/month/wages.js";
 import { ACCOUNTS, COURIER_CASH } from "/assets/shared/accounts.js";
-import { loadMarket } from "/assets/shared/calls.js";
+import { ask, loadMarket } from "/assets/shared/calls.js";
 import {
   attempting,
   badge,
@@ -30,7 +31,7 @@ import {
   toast,
 } from "/assets/shared/elements.js";
 import { epoch, localDate, monthAfter, monthName, shortTime } from "/assets/shared/formats.js";
-import { gettext, locale, ngettext, pgettext } from "/assets/shared/language.js";
+import { gettext, ngettext, pgettext } from "/assets/shared/language.js";
 import { minorUnits, moneyOf, sum } from "/assets/shared/money.js";
 
 const TITLES = {
@@ -40,9 +41,6 @@ const TITLES = {
   ACCOUNT_COURIER_CASH: gettext("Cash held by couriers"),
   ACCOUNT_CLIENT_CASH: gettext("Cash held for clients"),
 };
-// Tables initially show only this many rows, to keep the page fast in a large market.
-const FIRST_ROWS = 100;
-const names = new Intl.Collator(locale, { numeric: true });
 /** @param {api.Period} period */
 const isOpen = (period) => minorUnits(period.amounts.open) !== 0n;
 
@@ -67,22 +65,31 @@ export async function showMonth(container) {
   const body = el("div", { class: "stack" }, el("p", { class: "quiet" }, gettext("Loading…")));
   /** @type {api.GetMonthResponse} */
   let summary = null;
+  /** @type {Periods[]} */
+  let lists = [];
   let policy = null;
   let latest = 0;
   const load = async () => {
     const mine = ++latest;
     const [response, rules] = await Promise.all([
-      wholeList("PayService/GetMonth", { month: chosenMonth() }, "periods"),
+      ask("PayService/GetMonth", { month: chosenMonth(), pageSize: 1 }),
       policy ?? loadMarket(),
     ]);
+    const loaded = [];
+    for (const total of response.totals ?? []) {
+      const earlier = summary?.month === response.month && lists.find((list) => list.total.account === total.account);
+      const count = Math.max(earlier ? earlier.loaded.length : 0, MORE_ROWS);
+      loaded.push(await new Periods(response.month, total).loadUntil(count));
+    }
     if (mine !== latest) return;
-    [summary, policy] = [response, rules];
+    [summary, policy, lists] = [response, rules, loaded];
     heading.textContent = monthName(summary.month);
     state.replaceChildren(summary.running ? badge(pgettext("month", "running"), "info") : "");
     later.disabled = Boolean(summary.running);
-    all.disabled = !summary.periods.some(isOpen);
-    for (const file of files) file.disabled = !summary.periods.length && !summary.wages;
-    body.replaceChildren(...contentOf(summary, policy, { settling, load, open: summary.periods.filter(isOpen) }));
+    all.disabled = !lists.some(({ total }) => total.openPeriods);
+    for (const file of files) file.disabled = !lists.length && !summary.wages;
+    const open = () => lists.flatMap((list) => list.loaded).filter(isOpen);
+    body.replaceChildren(...contentOf(summary, lists, policy, { settling, load, open, error }));
     const hasLostFocus = document.activeElement === document.body || document.activeElement.hasAttribute("disabled");
     if (mine > 1 && hasLostFocus) heading.focus({ preventScroll: true });
   };
@@ -105,12 +112,20 @@ export async function showMonth(container) {
     });
   const later = iconButton("next", gettext("Next month"), step(1), { disabled: true });
   const askForAll = async () => {
-    const periods = summary.periods.filter(isOpen);
+    // Settle the amounts that are shown, and fetch the others.
+    const shown = lists.flatMap((list) => list.loaded).filter(isOpen);
+    const keyOf = ({ account, personId }) => `${account} ${personId}`;
+    const shownKeys = new Set(shown.map(keyOf));
+    const hasOthers = shown.length < lists.reduce((count, { total }) => count + (total.openPeriods ?? 0), 0);
+    const { periods: others } = hasOthers
+      ? await wholeList("PayService/GetMonth", { month: summary.month, balance: OPEN }, "periods")
+      : { periods: [] };
+    const periods = [...shown, ...others.filter((period) => !shownKeys.has(keyOf(period)))];
     const question = ngettext("Mark {count} balance as paid?", "Mark all {count} balances as paid?", periods.length);
     if (await choose(monthName(summary.month), [el("p", {}, question)], { confirm: gettext("Confirm") }))
       settling(() => periods)();
   };
-  const all = button(gettext("Mark all as settled"), askForAll, { class: "primary", icon: "check", disabled: true });
+  const all = button(gettext("Mark all as settled"), attempting(error, askForAll), { class: "primary", icon: "check", disabled: true });
   const files = [
     [gettext("Summary (CSV)"), false],
     [gettext("Job by job (CSV)"), true],
@@ -147,9 +162,10 @@ export async function showMonth(container) {
 
 /**
  * @param {api.GetMonthResponse} response
+ * @param {Periods[]} lists
  * @param {api.Policy} policy
  */
-function contentOf({ month, periods, wages, totals = [] }, policy, actions) {
+function contentOf({ month, wages, totals = [] }, lists, policy, actions) {
   const notice = policy.payments?.onAccount
     ? ""
     : el(
@@ -160,8 +176,8 @@ function contentOf({ month, periods, wages, totals = [] }, policy, actions) {
         ),
       );
   const hourly = wagesSection({ month, wages }, actions.load);
-  if (hourly && !periods.length) return [hourly];
-  if (!periods.length)
+  if (hourly && !lists.length) return [hourly];
+  if (!lists.length)
     return [
       notice,
       el(
@@ -179,7 +195,10 @@ function contentOf({ month, periods, wages, totals = [] }, policy, actions) {
   const [clients, couriers, cash] = [CLIENT, "ACCOUNT_COURIER", COURIER_CASH].map(of);
   // In `due`, positive amounts are owed to the market and negative amounts are owed by it.
   const list = el("dl", { class: "figures card" });
-  const due = periods.map(({ account, amounts }) => minorUnits(amounts.open) * (isDebt(account) ? 1n : -1n));
+  const due = totals.flatMap(({ account, amounts, positiveOpenMinorUnits }) => {
+    const positive = minorUnits(positiveOpenMinorUnits);
+    return [positive, minorUnits(amounts.open) - positive].map((amount) => (isDebt(account) ? amount : -amount));
+  });
   figures(
     list,
     [
@@ -195,33 +214,23 @@ function contentOf({ month, periods, wages, totals = [] }, policy, actions) {
       .filter(Boolean)
       .map(([name, amount]) => [name, amountText(amount)]),
   );
-  return [
-    notice,
-    list,
-    hourly,
-    ...totals.map((total) =>
-      sectionOf(
-        month,
-        total,
-        periods.filter((period) => period.account === total.account),
-        actions,
-      ),
-    ),
-  ];
+  return [notice, list, hourly, ...lists.map((periods) => sectionOf(month, periods, actions))];
 }
 
 /**
- * Create the table for one account, with at most `limit` rows.
+ * Create the table for one account.
  * @param {string} month
- * @param {api.MonthTotal} total
- * @param {api.Period[]} periods
+ * @param {Periods} list
  */
-function sectionOf(month, total, periods, actions, limit = FIRST_ROWS) {
-  periods.sort((first, other) => names.compare(nameOf(first), nameOf(other)));
-  const columns = columnsOf(total.account, periods);
+function sectionOf(month, list, actions) {
+  const { total, loaded: periods } = list;
+  const columns = columnsOf(total.account, [total, ...periods]);
   const title = TITLES[total.account];
-  const rows = periods.slice(0, limit).map((period, place) => {
-    const follows = periods[place - 1]?.personId === period.personId;
+  const rows = periods.map((period, place) => {
+    const follows = periods.some(
+      (other, index) =>
+        index !== place && other.personId === period.personId && epoch(other.startTime) <= epoch(period.startTime),
+    );
     const since =
       follows && el("small", { class: "quiet" }, gettext("since {time}", { time: shortTime(period.startTime) }));
     const name = el(
@@ -253,9 +262,12 @@ function sectionOf(month, total, periods, actions, limit = FIRST_ROWS) {
     "",
   ];
   const more =
-    periods.length > limit &&
-    button(gettext("Show all {count}", { count: periods.length }), () =>
-      section.replaceWith(sectionOf(month, total, periods, actions, Infinity)),
+    list.hasMore &&
+    button(
+      gettext("Show more"),
+      attempting(actions.error, async () =>
+        section.replaceWith(sectionOf(month, await list.loadUntil(periods.length + MORE_ROWS), actions)),
+      ),
     );
   const reversed = isDebt(total.account)
     ? gettext("A negative amount means you owe them.")
@@ -285,7 +297,7 @@ function stateOf(period, { settling, open }) {
   if (period.settleTime) return closedBadge(period);
   if (!isOpen(period)) return badge(gettext("nothing to settle"));
   const attributes = { class: "small", "aria-description": nameOf(period) };
-  const other = open.find(
+  const other = open().find(
     ({ personId, account }) => account === NETS_AGAINST[period.account] && personId === period.personId,
   );
   const [cash, against] = [period, other].map((side) => minorUnits(side?.amounts.open));

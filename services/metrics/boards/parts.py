@@ -271,6 +271,9 @@ price_change = _PanelBuilder(PanelKind.PRICE_CHANGE)
 def build_alerts_panel(title: str, markets: str) -> Panel:
     """Build a panel that lists firing alerts whose market matches the regex ``markets``, or that have no market."""
     query = f'ALERTS{{alertstate="firing", severity!="none", {OURS_OR_UNKNOWN}, market=~"{markets}|"}}'
+    # This needs no action, and so is no alert, but it explains why other panels are empty.
+    rebuilding = select_installation("gig_measures_rebuilding", f'market=~"{markets}"')
+    query += f' or label_replace({rebuilding} == 1, "alertname", "MeasuresRebuilding", "", "")'
     text = "Each alert links to the runbook, which explains what it means and how to respond."
     return Panel(
         kind=PanelKind.ALERTS,

@@ -315,6 +315,17 @@ def find_paused_webhooks(sources: OverviewSources) -> Iterator[pb.AttentionItem]
         )
 
 
+def find_measures_rebuilding(runtime: MarketRuntime) -> Iterator[pb.AttentionItem]:
+    """Yield an item while the measures are rebuilt."""
+    if runtime.measures.is_provisional:
+        yield pb.AttentionItem(
+            id=runtime.market.derive_id("measures rebuilding"),
+            kind=pb.ATTENTION_KIND_MEASURES_REBUILDING,
+            since=timestamp(runtime.measures.records.opened_us),
+            sentence="The measures are being rebuilt from the log, so totals are missing for now. Dispatch goes on.",
+        )
+
+
 def find_routers_down(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield an item for each of the market's routing servers that is down."""
     runtime = sources.runtime

@@ -7,6 +7,7 @@ from time import monotonic, thread_time
 
 import asyncpg
 
+from dispatcher.core.errors import WrongState
 from dispatcher.log.locks import Leases
 from dispatcher.log.ownership import MarketLock
 from dispatcher.log.projections import Projections
@@ -113,6 +114,13 @@ class Readings:
                 self._latest = await self._read(steps)
                 self._reuse_until_s = monotonic() + max(REUSE_S, steps.cost_s / MAX_LOOP_SHARE)
             return self.latest()
+
+    async def refresh_totals(self) -> Reading:
+        """Like ``refresh``, for callers that need the history. Raise WrongState while the measures are rebuilt."""
+        reading = await self.refresh()
+        if reading.measures.is_provisional:
+            raise WrongState("MEASURES_REBUILDING", "the measures are being rebuilt after an upgrade: try again later")
+        return reading
 
     async def _read(self, steps: Steps) -> Reading:
         measures = self._memory().measures

@@ -20,29 +20,19 @@ def build_market_view(runtime: MarketRuntime) -> pb.MarketView:
     measures = runtime.measures
     now = runtime.clock.now()
     records = measures.records
-    waits = measures[ClientWaits]
-    offers = dict(records.offers.outcomes) | {"open": len(records.offers.open)}
-
     view = pb.MarketView(
         market_id=runtime.market_id,
         time=timestamp(now),
         time_zone=records.policy.time_zone,
         sequence=records.sequence,
         policy_version=records.policy.version,
-        jobs=_to_state_counts(records.count_jobs_by_state()),
+        jobs=_to_state_counts(measures.count_jobs_by_state()),
         couriers=_to_state_counts(records.count_couriers_by_state()),
-        offers=_to_state_counts(offers),
-        wait_for_accept=_to_distribution(waits.accept),
-        wait_for_pickup=_to_distribution(waits.pickup),
-        fares=_to_money(runtime, records.money.fares),
-        pay=_to_money(runtime, records.money.pay_without_tips()),
-        jobs_placed=sum(records.jobs_placed.values()),
         clock_speed=runtime.clock.speed,
-        decisions=_count_decisions(measures),
-        reviews=_summarise_reviews(runtime),
-        pickup_time_error=_to_time_error(measures[ExpectedTimes].pickup),
-        dropoff_time_error=_to_time_error(measures[ExpectedTimes].dropoff),
+        is_rebuilding_measures=measures.is_provisional,
     )
+    if not measures.is_provisional:
+        view.MergeFrom(_build_totals(runtime))
 
     last = measures[Rounds].last
     if last is not None:
@@ -58,6 +48,24 @@ def build_market_view(runtime: MarketRuntime) -> pb.MarketView:
             )
         )
     return view
+
+
+def _build_totals(runtime: MarketRuntime) -> pb.MarketView:
+    measures = runtime.measures
+    records = measures.records
+    waits = measures[ClientWaits]
+    return pb.MarketView(
+        offers=_to_state_counts(dict(records.offers.outcomes) | {"open": len(records.offers.open)}),
+        wait_for_accept=_to_distribution(waits.accept),
+        wait_for_pickup=_to_distribution(waits.pickup),
+        fares=_to_money(runtime, records.money.fares),
+        pay=_to_money(runtime, records.money.pay_without_tips()),
+        jobs_placed=sum(records.jobs_placed.values()),
+        decisions=_count_decisions(measures),
+        reviews=_summarise_reviews(runtime),
+        pickup_time_error=_to_time_error(measures[ExpectedTimes].pickup),
+        dropoff_time_error=_to_time_error(measures[ExpectedTimes].dropoff),
+    )
 
 
 def _summarise_reviews(runtime: MarketRuntime) -> pb.ReviewWork:

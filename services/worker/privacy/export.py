@@ -5,9 +5,11 @@ import json
 import logging
 import tempfile
 import zipfile
-from collections.abc import AsyncIterator
+from bisect import bisect_right
+from collections.abc import AsyncIterator, Sequence
 from contextlib import ExitStack
 from datetime import datetime
+from itertools import batched
 from typing import IO, Any
 
 import asyncpg
@@ -29,8 +31,10 @@ from dispatcher.explain.privacy import (
 from dispatcher.languages.reasons import copy_with_sentences, format_reason
 from dispatcher.ledger.accounts import TRANSFERS
 from dispatcher.log import lookups, proof_files
+from dispatcher.log.mentions import EVERYBODY, fetch_indexed_until, find_mentions
 from dispatcher.log.privacy.erasure import check_known
 from dispatcher.log.sql import query, transaction
+from dispatcher.log.store import READ_BATCH, LogReader
 from dispatcher.market import Market, queries
 from dispatcher.market.shared.review_procedure import ContestPeriods
 from dispatcher.market.state.standing import level_to_proto
@@ -347,10 +351,23 @@ def _format_time(time: datetime) -> str:
     return time.isoformat().replace("+00:00", "Z")
 
 
-async def read_trail(pool: asyncpg.Pool, market_id: str, trail: CourierTrail, last: int, currency_code: str) -> None:
-    """Feed the trail all rounds, policies, outages and events that mention the courier, up to sequence ``last``.
+async def _find_shifts(reader: LogReader, courier_id: str, named: Sequence[int], last: int) -> list[tuple[int, int]]:
+    """Return the event before each of a courier's shifts and its last one, given the events that name the courier."""
+    shifts = []
+    for batch in batched(named, READ_BATCH, strict=False):
+        for event in await reader.read_among(batch):
+            if event.courier_online.courier_id == courier_id:
+                shifts.append((event.sequence - 1, last))
+            elif event.courier_offline.courier_id == courier_id:
+                shifts[-1] = shifts[-1][0], event.sequence
+    return shifts
 
-    PostgreSQL filters the events in batches, and a thread decodes them so that the event loop is not blocked.
+
+async def read_trail(pool: asyncpg.Pool, market_id: str, trail: CourierTrail, last: int, currency_code: str) -> None:
+    """Feed the trail the policies, outages, events that mention the courier and rounds of their shifts, up to ``last``.
+
+    Shifts, and whatever is not indexed yet, are searched. PostgreSQL filters those events in batches,
+    and a thread decodes them so that the event loop is not blocked.
     """
     # A market never changes its currency, so each of its policies contains these bytes.
     marks = (
@@ -360,10 +377,22 @@ async def read_trail(pool: asyncpg.Pool, market_id: str, trail: CourierTrail, la
         pb.MarketResumed(is_unpaid=True).SerializeToString(),
     )
 
+    indexed = min(await fetch_indexed_until(pool, market_id), last)
+    named = await find_mentions(pool, market_id, [trail.person_id, EVERYBODY], (), indexed)
+    stretches = await _find_shifts(LogReader(pool, market_id), trail.person_id, named, indexed)
+
     report = log_progress(log, "reading the log for an export")
-    for after in range(0, last, EVENTS_PER_QUERY):
-        until = min(after + EVENTS_PER_QUERY, last)
-        rows = await pool.fetch(query("read_of_courier"), market_id, after, until, *marks)
-        await asyncio.to_thread(trail.add, [row["body"] for row in rows])
-        report(until / last)
+    done = 0
+    for start, end in (*stretches, (indexed, last)):
+        between = named[bisect_right(named, done) : bisect_right(named, start)]
+        for batch in batched(between, EVENTS_PER_QUERY, strict=False):
+            rows = await pool.fetch(query("events_among"), market_id, batch)
+            await asyncio.to_thread(trail.add, [row["body"] for row in rows])
+
+        for after in range(start, end, EVENTS_PER_QUERY):
+            until = min(after + EVENTS_PER_QUERY, end)
+            rows = await pool.fetch(query("read_of_courier"), market_id, after, until, *marks)
+            await asyncio.to_thread(trail.add, [row["body"] for row in rows])
+            report(until / last)
+        done = end
     trail.finish()

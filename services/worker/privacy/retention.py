@@ -26,6 +26,9 @@ class Retention(PeriodicTask):
         self._runtime = runtime
         self._dsn = dsn
 
+    def is_due(self) -> bool:
+        return not self._runtime.measures.is_provisional  # positions must not change halfway through a rebuild
+
     async def work(self) -> None:
         policy = queries.policy(self._runtime.market)
         if self._runtime.accepting and policy.HasField("privacy"):

@@ -1,12 +1,12 @@
 """Load a market by restoring its latest snapshot and replaying the subsequent events."""
 
 import asyncio
-import logging
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 
 from dispatcher.core.errors import DamagedLog, TablesBehind
 from dispatcher.log.files import replay_error
+from dispatcher.log.mentions import open_index
 from dispatcher.log.store import FROM_THE_END, LogReader, LogUpdate, poll_logs
 from dispatcher.market import Market
 from dispatcher.measures import Measures
@@ -17,11 +17,9 @@ from services.worker.host.applied_event import AppliedEvent, capture_event
 from services.worker.host.memory import Database
 from services.worker.host.projector import Backlog, Projector
 from services.worker.recovery.market_copy import MAX_WAITING, MarketCopy
+from services.worker.recovery.provisional_measures import build_provisional_measures
 from services.worker.recovery.snapshots import SnapshotSchedule, parse_measures, restore_latest, save_snapshot
 from services.worker.streams.messages import RECENT_EVENTS, RecentMessages
-from services.worker.streams.publication import apply_to_measures
-
-log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +61,7 @@ class Loader:
         await self.database.lock.begin_epoch()
         failures.failed.discard(Loop.TABLES)
         projected_sequence = await projections.load()
+        await open_index(store.pool, store.market_id)
 
         if copy is None or not await self._catch_up(copy):
             failures.failed.discard(Loop.MEASURES)
@@ -181,27 +180,9 @@ class Loader:
         return copy
 
     async def _read_measures(self, reader: LogReader, text: str, market: Market) -> Measures:
-        """Parse the measures stored in a snapshot.
-
-        If they are unreadable, for example after an upgrade that changes a measure, recompute them from the log. The
-        market's writer then saves the snapshot again with the new measures.
-        """
+        """Parse a snapshot's measures. If they are unusable, as after an upgrade, return provisional ones."""
         measures = await asyncio.to_thread(parse_measures, text)
-        if measures is not None:
-            return measures
-
-        log.warning("the snapshot has no usable measures: recomputing them from %d events", market.sequence)
-        measures = await self._compute_measures(reader, market.sequence)
-        if reader is self.database.store:
-            await self.save_snapshot(market, measures)
-        return measures
-
-    async def _compute_measures(self, reader: LogReader, last: int) -> Measures:
-        """Compute the measures from the events up to ``last``, skipping any event that fails to apply."""
-        measures = Measures()
-        async for event in _read_until(reader, 0, last):
-            apply_to_measures(measures, event, self.failures)
-        return measures
+        return measures or await build_provisional_measures(reader, market)
 
     async def save_snapshot(self, market: Market, measures: Measures) -> None:
         is_complete = Loop.MEASURES not in self.failures.failed

@@ -32,7 +32,7 @@ OVERDUE_INTERVALS = 10
 MAX_CORE_SHARE = 0.1
 # Snapshots that take less CPU time than this are not throttled, because the event interval spaces them out enough.
 MIN_THROTTLED_COST_S = 1.0
-# Stored in place of measures that missed an event. They are recomputed from the log on the next start.
+# Stored in place of measures that missed an event. They are rebuilt from the log after the next start.
 INCOMPLETE = ""
 
 

@@ -188,3 +188,66 @@ async def test_a_start_waits_for_a_migration_by_another_process(pool, postgres, 
         assert not done
     # close() would have only the short limit to wait for PostgreSQL.
     (await opening).terminate()
+
+
+# --- The fence
+
+# How version 0.9.0 appends one event, and takes over.
+OLD_APPEND = """
+WITH fence AS (
+    UPDATE market SET last_sequence = $3 WHERE market_id = $1 AND epoch = $2 AND last_sequence = $3 - 1
+    RETURNING market_id
+)
+INSERT INTO event SELECT market_id, $3, now(), $4 FROM fence
+"""
+OLD_ACQUIRE = """
+UPDATE market
+SET epoch = epoch + 1, last_sequence = greatest(last_sequence, (SELECT max(sequence) FROM event WHERE market_id = $1))
+WHERE market_id = $1 RETURNING epoch, last_sequence
+"""
+
+
+async def test_this_release_and_the_previous_one_fence_each_other(pool, store: LogStore) -> None:
+    async def append_as_old(event: pb.Event) -> bool:
+        arguments = store.market_id, epoch, event.sequence, event.SerializeToString()
+        return await pool.execute(OLD_APPEND, *arguments) == "INSERT 0 1"
+
+    log = worked().log
+    await store.append(log[:3])
+    epoch, last = await pool.fetchrow(OLD_ACQUIRE, store.market_id)
+    with pytest.raises(StaleWriter):
+        await store.append(log[3:4])
+    assert (last, await append_as_old(log[3])) == (3, True)
+
+    await store.acquire()
+    assert (store.last_sequence, await append_as_old(log[4])) == (4, False)
+    await store.append(log[4:])
+    assert [event async for event in store.read()] == log
+
+
+@pytest.mark.parametrize("is_append_first", [True, False])
+async def test_an_append_and_a_takeover_wait_for_each_other(pool, store: LogStore, is_append_first: bool) -> None:
+    log = worked().log
+    successor = LogStore(pool, store.market_id)
+    async with pool.acquire() as connection, connection.transaction():
+        if is_append_first:
+            await store._insert(log[:3], connection)
+        else:
+            await connection.execute(OLD_ACQUIRE, store.market_id)
+        second = asyncio.create_task(successor.acquire() if is_append_first else store.append(log[:3]))
+        while not await pool.fetchval("SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock'"):
+            assert not second.done()
+
+    if is_append_first:
+        await second
+        assert successor.last_sequence == 3
+    else:
+        with pytest.raises(StaleWriter):
+            await second
+
+
+async def test_an_append_leaves_no_old_row_versions_for_a_long_transaction(pool, store: LogStore) -> None:
+    version = "SELECT ctid FROM market WHERE market_id = $1"
+    before = await pool.fetchval(version, store.market_id)
+    await store.append(worked().log)
+    assert await pool.fetchval(version, store.market_id) == before

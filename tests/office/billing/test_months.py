@@ -79,6 +79,23 @@ def earned(amounts: pb.MonthAmounts) -> int:
     return amounts.total - amounts.cash_fares - amounts.cash_on_delivery - amounts.paid_at_once
 
 
+async def check_filters(coop: Coop, whole: pb.GetMonthResponse) -> None:
+    """Check that the desk's small pages, of one account and kind of balance, add up to the month and its totals."""
+    for total in whole.totals:
+        periods = [period for period in whole.periods if period.account == total.account]
+        amounts = [period.amounts.open for period in periods if period.amounts.open]
+        assert (total.open_periods, total.positive_open_minor_units) == (len(amounts), sum(max(a, 0) for a in amounts))
+
+        for balance, is_open in (pb.BALANCE_FILTER_OPEN, True), (pb.BALANCE_FILTER_ZERO, False):
+            request = pb.GetMonthRequest(month=whole.month, account=total.account, balance=balance, page_size=1)
+            pages = [await coop.olu.call(request)]
+            while pages[-1].next_page_token:
+                request.page_token = pages[-1].next_page_token
+                pages.append(await coop.olu.call(request))
+            expected = [period for period in periods if bool(period.amounts.open) == is_open]
+            assert [period for page in pages for period in page.periods] == expected
+
+
 async def settled_periods(coop: Coop) -> set[tuple[Any, ...]]:
     """Return the settled periods of all months, without the ids that an erasure changes or what awaits a review."""
     names = [name for name in AMOUNTS if name != "held"]
@@ -125,6 +142,8 @@ async def test_months_equal_the_ledger_and_settled_periods_never_change(coop, on
         assert await settled_periods(here) == settled
         log = await here.market.log()
         found = {month: await here.olu.month(month) for month in MONTHS}
+        for response in found.values():
+            await check_filters(here, response)
         lines = {
             month: (await here.olu.call(pb.ListMonthLinesRequest(month=month, page_size=500))).lines for month in MONTHS
         }

@@ -73,9 +73,12 @@ def test_thinning_after_each_backup_keeps_the_last_day_and_one_a_day_for_30_days
         made.add(now)
         kept = select_kept({*kept, now}, now)
 
-    older_days = [time.date() for time in kept if time <= now - DAY]
-    assert {time for time in made if time > now - DAY} <= kept
-    assert {time.date() for time in kept} == {time.date() for time in made if time > now - 30 * DAY}
-    assert len(older_days) == len(set(older_days))
+    assert {time for time in made if time > now - DAY / 4} <= kept
+    assert {time.date() for time in made if time > now - 7 * DAY} <= {time.date() for time in kept}
+    weeks = [{time.isocalendar()[:2] for time in times if time > now - 30 * DAY} for times in (made, kept)]
+    assert weeks[0] == weeks[1]
+    older_days = [time.date() for time in kept if time <= now - DAY / 4]
+    older_weeks = [time.isocalendar()[:2] for time in kept if time <= now - 7 * DAY]
+    assert (len(older_days), len(older_weeks)) == (len(set(older_days)), len(set(older_weeks)))
     assert min(kept) > now - 30 * DAY
     assert select_kept(kept, now + 400 * DAY) == {now}

@@ -5,6 +5,7 @@ from itertools import count
 
 import pytest
 
+from dispatcher.log import mentions
 from dispatcher.log.store import LogStore
 from gig.v1 import pb
 from load_tests.simulation.busy_market import BusyMarket
@@ -28,6 +29,10 @@ async def test_the_trail_from_selected_events_is_the_trail_from_the_whole_log(po
     store = LogStore(pool, f"trail-{next(markets)}")
     await store.acquire()
     await store.append(log)
+    monkeypatch.setattr(mentions, "BATCH", len(log) * 3 // 4)  # the rest is not indexed yet
+    await mentions.open_index(pool, store.market_id)
+    async with pool.acquire() as connection:
+        await mentions.extend_mentions(connection, store.market_id, store.epoch)
     couriers = {event.courier_online.courier_id for event in log if event.HasField("courier_online")}
     assert len(couriers) == COURIERS
     found = 0

@@ -11,13 +11,10 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import DamagedLog
 from dispatcher.log.verification import verify_log
 from dispatcher.market import Market
-from dispatcher.measures import Measures
-from dispatcher.measures.recording.handlers import RECORDING
 from gig.v1 import pb
 from services.worker.market_host import MarketHost
 from services.worker.privacy.erasures import Erasures
 from services.worker.recovery.snapshots import OVERDUE_INTERVALS, SnapshotSchedule, restore_latest
-from tests.support.broken import breaking
 from tests.support.hosting import hosted, market_host
 from tests.support.kit import call_by, spec
 
@@ -85,32 +82,6 @@ async def erase(host: MarketHost, dsn: str) -> None:
     erasures = Erasures(host.erasure_parts, dsn)
     await erasures.erase(call_by(PERSON, "e", method="TransparencyService/EraseMyData"), PERSON)
     await erasures.stop()
-
-
-async def test_after_an_upgrade_that_changes_a_measure_only_the_first_start_reads_the_whole_log(pool) -> None:
-    await with_a_client(pool, "with-other-measures")
-    other_form = zlib.compress(b'{"form":"1-00000000"}')
-    await pool.execute("UPDATE snapshot SET measures = $2 WHERE market_id = $1", "with-other-measures", other_form)
-    host = market_host(pool, "with-other-measures")
-    await host.start()
-    await host.abandon()
-    market, measures = await restore_latest(host.database.store)
-    assert Measures.from_json(measures).sequence == market.sequence > 0
-    counted = Measures()
-    async for event in host.database.store.read(0):
-        if event.sequence <= market.sequence:
-            counted.apply(event)
-    assert measures == counted.to_json()
-
-
-async def test_measures_that_are_computed_again_lack_only_the_event_at_fault(pool) -> None:
-    await with_a_client(pool, "bad-batch", lives=2)
-    await pool.execute("UPDATE snapshot SET measures = $2 WHERE market_id = $1", "bad-batch", zlib.compress(b"{}"))
-    with breaking((RECORDING, "job_cancelled", lambda body, _records: body.job_id == "job-0")):
-        async with hosted(pool, "bad-batch") as host:
-            assert host.measures.records.jobs_placed.total() == 2
-            assert set(host.measures.records.jobs) == {"job-0"}
-            assert host.failures.counts.total() == 1
 
 
 @pytest.mark.sampled
