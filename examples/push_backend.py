@@ -27,6 +27,10 @@ async def push(person_id, kind, title, ttl_s=3600):
     print(f"Push {kind} to {person_id}: {title} (ttl {ttl_s} s)", flush=True)
 
 
+async def check_push_service():
+    """Raise an exception while FCM or APNs is down, as a dry run shows. Sleeping couriers then get no offers."""
+
+
 async def receive(request):
     try:
         message = webhook.verify(await request.read(), dict(request.headers))
@@ -42,8 +46,10 @@ async def receive(request):
         if job["state"] in TITLES and job["state"] != states.get(job["job_id"]):
             await push(job["client_id"], "job_updated", TITLES[job["state"]])
         states[job["job_id"]] = job["state"]
+    elif message["type"] == "webhook_test":
+        await check_push_service()
 
-    return web.Response()  # accept other types too: the server checks this endpoint with webhook_test
+    return web.Response()
 
 
 app = web.Application()

@@ -5,7 +5,7 @@ from dispatcher.core.times import timestamp_us
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import PICKUP
 from dispatcher.market.rounds.bookings import find_planned_couriers
-from dispatcher.market.rounds.offers import NEVER_ARRIVED, get_other_offers, with_plan
+from dispatcher.market.rounds.offers import NEVER_ARRIVED, UNREACHED_PAUSE_US, get_other_offers, with_plan
 from dispatcher.market.shared import reservations
 from dispatcher.market.shared.conduct import record_conduct
 from dispatcher.market.shared.queue_rules import stop_return_time
@@ -22,6 +22,7 @@ from dispatcher.market.shared.updates import (
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.offers import ClosedOffer
+from dispatcher.market.state.rounds import Exclusion
 from dispatcher.market.travel import driven_distance, etas, plans
 from gig.v1 import pb
 
@@ -82,7 +83,11 @@ def offer_made(state: MarketState, event: Event) -> None:
     refresh_courier(state, courier)
 
 
-_UNANSWERED = pb.OFFER_OUTCOME_TIMED_OUT, pb.OFFER_OUTCOME_WITHDRAWN
+def _try_others_first(state: MarketState, job_id: str, answer: pb.OfferAnswered) -> None:
+    """Withhold a job briefly from a courier whom its offer did not reach, without counting a refusal."""
+    exclusions = state.offers.exclusions.setdefault(job_id, {})
+    times = exclusions[answer.courier_id].times if answer.courier_id in exclusions else 0
+    exclusions[answer.courier_id] = Exclusion(state.time_us + UNREACHED_PAUSE_US, times, answer.assigned)
 
 
 def offer_answered(state: MarketState, event: Event) -> None:
@@ -110,9 +115,11 @@ def offer_answered(state: MarketState, event: Event) -> None:
             else:
                 return_to_queue(state, job)
 
-            if body.outcome != pb.OFFER_OUTCOME_WITHDRAWN or body.reason == NEVER_ARRIVED:  # try somebody else
-                unconfirmed = body.assigned and body.outcome in _UNANSWERED
+            if body.outcome != pb.OFFER_OUTCOME_WITHDRAWN:
+                unconfirmed = body.assigned and body.outcome == pb.OFFER_OUTCOME_TIMED_OUT
                 exclude_courier(state, offered_job.job_id, body.courier_id, unconfirmed=unconfirmed)
+            elif body.reason == NEVER_ARRIVED:
+                _try_others_first(state, offered_job.job_id, body)
             if courier.hourly_wage and body.outcome == pb.OFFER_OUTCOME_DECLINED:
                 note_setback(state, offered_job.job_id, body.courier_id, body.reason)
 

@@ -91,7 +91,7 @@ class OverviewSources:
     live_jobs: LiveJobs
     last_round: LastRound
     sessions: Sessions
-    list_paused_webhooks: Callable[[], Sequence[str]]
+    list_paused_webhooks: Callable[[], Mapping[str, int]]
     quarantines: tuple[Quarantine, ...]
 
 
@@ -303,11 +303,12 @@ def find_clock_skew(runtime: MarketRuntime) -> Iterator[pb.AttentionItem]:
 
 def find_paused_webhooks(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield an item for each paused webhook that would carry offers."""
-    for name in sources.list_paused_webhooks():
+    for name, since_us in sources.list_paused_webhooks().items():
         yield pb.AttentionItem(
             id=sources.runtime.market.derive_id("webhook paused", name),
             kind=pb.ATTENTION_KIND_WEBHOOK_PAUSED,
             subject=name,
+            since=timestamp(since_us),
             sentence=(
                 f"The webhook {name} is paused, so couriers whose phones sleep may get no offers. "
                 "Run `gig webhooks list` to see why, and `gig webhooks set` to resume it."

@@ -99,7 +99,8 @@ class AlertMessage:
 
     def is_current(self, market: Market, now_us: int) -> bool:
         """Return whether the message is still of use."""
-        return now_us < self.until_us and self.courier_id in queries.couriers(market)
+        courier = queries.couriers(market).get(self.courier_id)
+        return courier is not None and now_us < self.until_us and bool(courier.offer_id or self.alert != Alert.OFFER)
 
     def build_data(self, _market: Market) -> dict[str, Any]:
         expire_time = timestamp(self.until_us).ToJsonString()

@@ -9,7 +9,7 @@ from dispatcher.log.feed_events import FeedRedaction, as_json, get_feed_decimals
 from dispatcher.log.sql import query
 from dispatcher.market import queries
 from services.worker.host.applied_event import AppliedEvent
-from services.worker.webhooks.delivery import Attempts, Delivery, Endpoint
+from services.worker.webhooks.delivery import PROBE_S, Attempts, Delivery, Endpoint
 from services.worker.webhooks.sending import Sender
 
 # Events fetched per query. Kept small because decoding them blocks the event loop.
@@ -49,7 +49,7 @@ class EventDelivery(Delivery):
     async def _deliver_next(self, sender: Sender) -> bool:
         """Try to deliver the next events. Return False if none are pending."""
         await asyncio.sleep(self.not_before_s - time.monotonic())
-        await self._endpoint.wait_for_retry(self._attempts, is_probe=True)
+        await self._wait_for_retry(self._attempts, PROBE_S)
         runtime = self._runtime
         market = self._runtime.market
         waiting = runtime.durable_sequence - self._cursor

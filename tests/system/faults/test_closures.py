@@ -62,6 +62,7 @@ def maps(tmp_path_factory) -> tuple[Path, Path]:
     [
         ((bridge(0), bridge(4)), 0, "the closure cuts the map in two"),
         ((bridge(2),), 0, "contains no street"),
+        ((bridge(0), bridge(2)), 0, "contains no street"),
         ((bridge(0, rule=None),), 1, "no zone closes a road"),
         ((bridge(0, vehicles=["van"]),), 1, "no zone closes a road"),
         ((bridge(0, until="15:00"),), 1, "'until' has no effect"),
@@ -70,6 +71,12 @@ def maps(tmp_path_factory) -> tuple[Path, Path]:
 def test_a_closure_that_does_not_do_what_it_seems_to_is_reported(tmp_path, zones, exit_code, message) -> None:
     outcome = prepare_closed(tmp_path, *zones)
     assert (min(outcome.exit_code, 1), message in " ".join(outcome.stderr.split())) == (exit_code, True), outcome.output
+
+
+def test_a_closure_never_replaces_the_open_map(maps) -> None:
+    folder = maps[0].parent
+    outcome = prepare(folder / "city.osm", "--closed", folder / "closed.json", "--out", maps[0])
+    assert (outcome.exit_code, "a new name" in " ".join(outcome.stderr.split())) == (2, True), outcome.output
 
 
 @asynccontextmanager

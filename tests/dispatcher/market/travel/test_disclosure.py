@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -222,18 +222,27 @@ def test_only_the_rider_in_the_car_sees_it_pass_the_drivers_home(kind: str, clie
     assert measure_errors_m(harness) == (client_m, 787)
 
 
-@given(st.builds(north, st.integers(-2000, 2000), st.integers(1000, 2000)), st.booleans())
-def test_a_driver_who_goes_home_with_the_ride_open_is_not_followed(home: LatLng, drops_off: bool) -> None:
+@given(st.builds(north, st.integers(-2000, 2000), st.integers(1000, 2000)), st.none() | st.integers(10, 130))
+@example(north(3000, 190), 130)
+def test_a_driver_who_goes_home_with_the_ride_open_is_not_followed(home: LatLng, stop_s: int | None) -> None:
     harness = start_ride(home)
     harness.drive(PICKUP, 200)
     harness.progress("PICKED_UP")
     trip_s = harness.job().trip_duration.seconds
-    if drops_off:
+    if stop_s:
         harness.drive(DROPOFF, trip_s)
-        harness.stay(120)
+        harness.stay(stop_s)
         harness.drive(home, 120)
     else:
         harness.drive(home, 2 * trip_s + 60)
+    assert measure_errors_m(harness) == (787, 787)
+
+
+def test_a_pickup_that_is_tapped_at_home_reveals_nothing() -> None:
+    harness = start_ride(north(1500))
+    harness.stay(60)
+    harness.progress("PICKED_UP")
+    harness.stay(60)
     assert measure_errors_m(harness) == (787, 787)
 
 

@@ -19,7 +19,7 @@ from gig.v1 import pb
 from gig.v1.webhook_service_pb2_grpc import WebhookServiceStub
 from services.cli.main import app
 from services.worker.host import devices
-from services.worker.webhooks import delivery, job_delivery
+from services.worker.webhooks import event_delivery, job_delivery
 from services.worker.webhooks.delivery import WebhookOptions
 from services.worker.webhooks.sending import Retries
 from tests.support.hand_market import HandMarket, hand_market
@@ -306,7 +306,7 @@ def measure_lag_s(served: Served) -> float:
 @pytest.mark.parametrize("owner", [SHOP, BOOKS, APP_JOBS], ids=["shop", "events", "apps"])
 async def test_everything_is_due_once_the_endpoint_is_back(serving, owner, monkeypatch) -> None:
     async with receiving(lambda _event: 503) as receiver, serving() as served:
-        for module in delivery, job_delivery:
+        for module in event_delivery, job_delivery:
             monkeypatch.setattr(module, "PROBE_S", 0.01)
         monkeypatch.setattr(job_delivery, "CHECK_S", 0.01)
         served.host.webhooks.options = WebhookOptions(allow_private=True, retries=Retries(2, first_s=3600))

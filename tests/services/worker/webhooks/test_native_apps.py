@@ -8,9 +8,10 @@ import pytest
 from google.protobuf.json_format import ParseDict
 
 from dispatcher import policy
+from dispatcher.explain.alerts import Alert
 from gig.client import AsyncOperatorClient, InvalidRequest
 from gig.v1 import pb
-from services.worker.webhooks import offer_delivery
+from services.worker.webhooks import offer_delivery, service
 from services.worker.webhooks.delivery import WebhookOptions
 from services.worker.webhooks.sending import Retries
 from tests.services.worker.webhooks.test_delivery import Served
@@ -325,3 +326,17 @@ async def test_only_a_410_pauses_a_webhook_with_offers_and_the_desk_shows_it(ser
         backend.behaviour = lambda _message: 410
         await apps.paused()
         assert await list_paused() == ["apps"]
+
+
+async def test_an_alert_survives_an_error_of_the_database(serving, monkeypatch) -> None:
+    async def fail(*_arguments: object, **_options: object) -> None:
+        backend.behaviour = accept
+        raise OSError
+
+    monkeypatch.setattr(service, "RETRY_S", 0)
+    async with receiving(lambda _message: 503) as backend, serving() as apps:
+        await apps.set(backend, **ALERTS)
+        await apps.fall_asleep("bo")
+        monkeypatch.setattr(apps.host.webhooks._by_name["apps"].endpoint, "_store_result", fail)
+        apps.host.pushes.send("bo", Alert.CANCELLATION)
+        assert (await wait_for_kind(backend, "courier_alert"))["data"]["kind"] == "cancellation"
