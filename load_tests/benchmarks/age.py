@@ -1,6 +1,7 @@
-"""`gig bench age`: time routine tasks in a small market with a long history.
+"""`gig bench age`: time routine tasks in a market with a long history.
 
 - ``tasks``: each task's duration (``seconds``) and the worst quote latency while it ran (``slowest_quote_s``).
+- ``upgrade``: the seconds from starting a release that changes a measure until it serves, and until it has the measures.
 - ``database_mb``: the size of the restored database, excluding the write-ahead log.
 - ``backup_mb``: the size of one backup.
 """
@@ -15,6 +16,7 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
+from uuid import uuid4
 
 import typer
 
@@ -22,7 +24,7 @@ from dispatcher import policy as policies
 from dispatcher.core.roles import Role
 from dispatcher.core.times import DAY_US, SECOND
 from dispatcher.log.files import open_log, read_log
-from dispatcher.log.store import open_pool
+from dispatcher.log.store import compress_snapshot, open_pool
 from gig.client import AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient, Retries, Server, ride
 from gig.v1 import pb
 from load_tests.benchmarks.harness import Benchmark, Result, missing_for_server, print_progress
@@ -42,9 +44,11 @@ from services.local.postgres import EmbeddedPostgres
 from services.runtime.progress import progress_bar
 from services.worker.recovery.restoring import restore
 
+# The daily rides and the clients of a fleet of COURIERS. Both grow with the fleet.
 RIDES_A_DAY = 250
-COURIERS = 12
 CLIENTS = 2_000
+COURIERS = 12
+SETTLE_AT_ONCE = 500
 HOURS = (9, 17)
 WINDOW_S = 30
 COURIER = "courier-1"
@@ -58,27 +62,31 @@ Task = Callable[[], Awaitable[object]]
 
 async def run(
     days: Annotated[int, typer.Option(min=1, max=MAX_DAYS, help="Days of history.")] = 60,
+    couriers: Annotated[int, typer.Option(min=COURIERS, help="Size of the fleet.")] = COURIERS,
 ) -> Result:
-    """Time page loads, documents, checks, an erasure and a backup in a market with 250 rides per day."""
+    """Time page loads, documents, checks, an erasure and a backup in a market with a long history."""
     folder = make_scratch_directory()
     try:
-        write_history(folder / "events.log", days)
+        write_history(folder / "events.log", days, couriers)
         market_id = await store_history(folder / "events.log", folder / "data")
 
         print_progress("Applying retention")
         await _run_command(folder, ["log", "retain", "--market", market_id, "--data-dir", "data"])
-        return {"days": days} | await time_tasks(folder, market_id)
+        tasks = await time_tasks(folder, market_id, days)
+        return {"days": days, "couriers": couriers} | tasks | await time_upgrade(folder, market_id)
     finally:
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def write_history(file: Path, days: int) -> None:
+def write_history(file: Path, days: int, couriers: int = COURIERS) -> None:
     """Simulate ``days`` days of history, ending yesterday, and write the event log to ``file``."""
     today_us = int(time.time() * SECOND) // DAY_US * DAY_US
-    trace = generate_days(today_us - days * DAY_US, days, RIDES_A_DAY, COURIERS, CLIENTS, HOURS)
+    rides, clients = (count * couriers // COURIERS for count in (RIDES_A_DAY, CLIENTS))
+    trace = generate_days(today_us - days * DAY_US, days, rides, couriers, clients, HOURS)
     policy = policies.load("plain")
     policy.matching.batch_window.seconds = WINDOW_S
     policy.ClearField("surge")
+    policy.payments.on_account = True
 
     scenario = prepare_scenario(trace, policy, settings.load("lively"), seed=1)
     with open_log(file, "wb") as log, progress_bar(f"Replaying {days} days") as report:
@@ -100,14 +108,14 @@ async def store_history(file: Path, data_dir: Path) -> str:
     return market_id
 
 
-async def time_tasks(folder: Path, market_id: str) -> Result:
+async def time_tasks(folder: Path, market_id: str, days: int) -> Result:
     """Start a server for the market in ``folder / "data"`` and time each task."""
     server = ServerProcess("--market", market_id, *UNLIMITED, data_dir=folder / "data", output=folder / "server.log")
     await server.start()
     target = Server(server.target, retries=Retries(limit_s=LIMIT_S))
 
     async def erase_client() -> None:
-        # Erasure requires a recent sign-in.
+        # Erasure requires a recent sign-in, and a settled account.
         async with AsyncRiderClient(target, "client-1", server.wallet.token(Role.CLIENT, "client-1")) as client:
             await client.erase_my_data()
 
@@ -116,6 +124,8 @@ async def time_tasks(folder: Path, market_id: str) -> Result:
             AsyncOperatorClient(target, "olu", server.wallet.token(Role.OPERATOR, "olu")) as operator,
             AsyncCourierClient(target, COURIER, server.wallet.token(Role.COURIER, COURIER)) as courier,
         ):
+            for month in {f"{datetime.now(UTC) - timedelta(days=back):%Y-%m}" for back in range(days + 2)}:
+                await _settle(operator, month, person_id="client-1")
             tasks = _list_tasks(folder, market_id, operator, courier) | {"erasure of a client": erase_client}
             rows = [await _time_task(name, task, operator) for name, task in tasks.items()]
     finally:
@@ -126,6 +136,45 @@ async def time_tasks(folder: Path, market_id: str) -> Result:
         "backup_mb": _measure_mb(folder / "backups"),
         "tasks": rows,
     }
+
+
+async def time_upgrade(folder: Path, market_id: str) -> Result:
+    """Time the first start after the stored measures have become unusable, as after most upgrades."""
+    postgres = EmbeddedPostgres(folder / "data")
+    postgres.start()
+    try:
+        async with await open_pool(postgres.dsn) as pool:
+            await pool.execute("UPDATE snapshot SET measures = $1", compress_snapshot(b""), timeout=LIMIT_S)
+    finally:
+        postgres.stop()
+
+    print_progress("Timing the first start after an upgrade")
+    server = ServerProcess("--market", market_id, *UNLIMITED, data_dir=folder / "data", output=folder / "server.log")
+    began = time.perf_counter()
+    await server.start()
+    serving_s = time.perf_counter() - began
+    try:
+        async with AsyncOperatorClient(server.target, "olu", server.wallet.token(Role.OPERATOR, "olu")) as operator:
+            while (await operator.call(pb.GetMarketRequest())).market.is_rebuilding_measures:
+                await asyncio.sleep(QUOTE_EVERY_S)
+        return {"upgrade": {"serving_s": round(serving_s, 1), "measures_s": round(time.perf_counter() - began, 1)}}
+    finally:
+        await server.stop()
+
+
+async def _settle(operator: AsyncOperatorClient, month: str, **filters: Any) -> None:
+    """Settle a month's open periods that match the filters of GetMonth, as the desk does."""
+    listing = pb.GetMonthRequest(month=month, balance=pb.BALANCE_FILTER_OPEN, page_size=SETTLE_AT_ONCE, **filters)
+    while periods := (await operator.call(listing)).periods:
+        request = pb.SettleMonthRequest(request_id=uuid4().hex, operator_id="olu", reason=month, month=month)
+        for period in periods:
+            request.periods.add(
+                person_id=period.person_id,
+                account=period.account,
+                open_minor_units=period.amounts.open,
+                last_sequence=period.last_sequence,
+            )
+        await operator.call(request)
 
 
 def _list_tasks(
@@ -142,6 +191,8 @@ def _list_tasks(
     return {
         "the newest jobs": partial(operator.call, pb.OperationsServiceListJobsRequest()),
         "a month's accounts": partial(operator.call, pb.GetMonthRequest(month=month)),
+        "a month's export by job": partial(operator.export_month, month, by_job=True),
+        "settling the couriers": partial(_settle, operator, month, account=pb.ACCOUNT_COURIER),
         "a week's statement": partial(courier.call, pb.GetStatementRequest(**week)),
         "a courier's decisions": partial(courier.call, pb.ListDecisionsRequest(person_id=COURIER)),
         "first receipt of a week": partial(courier.call, pb.GetReceiptRequest(**week)),
