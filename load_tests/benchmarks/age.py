@@ -1,7 +1,7 @@
 """`gig bench age`: time routine tasks in a market with a long history.
 
 - ``tasks``: each task's duration (``seconds``) and the worst quote latency while it ran (``slowest_quote_s``).
-- ``upgrade``: the seconds from starting a release that changes a measure until it serves, and until it has the measures.
+- ``upgrade``: the seconds until a release that changes a measure serves, and until it has the measures.
 - ``database_mb``: the size of the restored database, excluding the write-ahead log.
 - ``backup_mb``: the size of one backup.
 """
