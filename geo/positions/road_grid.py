@@ -4,6 +4,7 @@ A barrier is anything that forces a long detour, such as water, a railway or a r
 table and the arguments, so all processes with the same table agree.
 """
 
+from collections.abc import Callable
 from functools import lru_cache
 from math import ceil
 
@@ -40,7 +41,7 @@ class RoadGrid(Grid):
     def __init__(self, table: RoadTimes) -> None:
         self._table = table
         self.get_centre = get_centre = lru_cache(CACHE_SIZE)(self._find_centre)
-        self._count_centres = lambda: get_centre.cache_info().misses
+        self._count_centres: Callable[[], int] = lambda: get_centre.cache_info().misses
         self.cell_at = lru_cache(CACHE_SIZE)(self._find_cell)
         self.build_kernel = lru_cache(CACHE_SIZE)(self._build_kernel)
         self._get_sides = lru_cache(CACHE_SIZE)(self._split_square)
@@ -53,7 +54,7 @@ class RoadGrid(Grid):
             return
 
         before = self._count_centres()
-        for cell in np.unique(cells_at(*spots.reshape(-1, 2).T, resolution)).tolist():
+        for cell in np.unique(cells_at(spots[..., 0].ravel(), spots[..., 1].ravel(), resolution)).tolist():
             self.build_kernel(cell, radius_m)
             if self._count_centres() - before > MAX_PREPARED_CELLS:
                 return
@@ -67,7 +68,7 @@ class RoadGrid(Grid):
             return cell_centre(cell)
 
         points = np.array([cell_centre(child) for child in sorted(h3_int.cell_to_children(cell, resolution + 2))])
-        points = self._keep_streets(points[cells_at(*points.T, resolution) == cell])
+        points = self._keep_streets(points[cells_at(points[:, 0], points[:, 1], resolution) == cell])
         latitude, longitude = points[_find_middle(*self._measure_between(points))].tolist()
         return latitude, longitude
 
@@ -88,7 +89,7 @@ class RoadGrid(Grid):
         points = np.column_stack([latitudes, longitudes])
         unique_cells, rows = np.unique(cells, return_inverse=True)
         is_cut_off = self._measure_detours(points, self.get_centres(unique_cells)[rows]) > BARRIER_M
-        cells[is_cut_off] = [self.cell_at(*point, resolution) for point in points[is_cut_off].tolist()]
+        cells[is_cut_off] = [self.cell_at(north, east, resolution) for north, east in points[is_cut_off].tolist()]
         return cells
 
     def _build_kernel(self, cell: int, metres: float) -> tuple[Ints, Floats]:
@@ -133,7 +134,7 @@ class RoadGrid(Grid):
         main = _find_middle(straight_m, detours_m)
         rest = np.flatnonzero(~is_near[main])
         if rest.size:
-            other = rest[_find_middle(straight_m[np.ix_(rest, rest)], detours_m[np.ix_(rest, rest)])]
+            other: int = rest.item(_find_middle(straight_m[np.ix_(rest, rest)], detours_m[np.ix_(rest, rest)]))
             is_other = detours_m[other] < detours_m[main]
             sides = {main: is_near[main] & ~is_other, other: is_near[other] & is_other}
             if min(side.sum() for side in sides.values()) >= MIN_SIDE_POINTS:
@@ -152,7 +153,7 @@ class RoadGrid(Grid):
 
     def _measure_detours(self, starts: Floats, ends: Floats) -> Floats:
         """Return how much longer the road is than the line. The mean of both directions keeps kernels symmetric."""
-        start, end = np.moveaxis(starts, -1, 0), np.moveaxis(ends, -1, 0)
+        start, end = (starts[..., 0], starts[..., 1]), (ends[..., 0], ends[..., 1])
         road_m = (self._table.legs(*start, *end, 0)[0] + self._table.legs(*end, *start, 0)[0]) / 2
         return np.minimum(road_m - np.ceil(great_circle_m(*start, *end)), NO_ROUTE_M)
 

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
+from dataclasses import replace
 from functools import cache, cached_property
 from typing import Any, Protocol
 
@@ -20,9 +21,14 @@ from gig.v1 import job_service_pb2_grpc as job_rpc
 from gig.v1 import operations_service_pb2_grpc as operations_rpc
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
 from gig.v1 import pay_service_pb2_grpc as pay_rpc
+from gig.v1 import pb
 from gig.v1 import people_service_pb2_grpc as people_rpc
 from gig.v1 import rating_service_pb2_grpc as rating_rpc
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
+
+# The requests that can take minutes in a large market, and their timeout in seconds.
+SLOW_REQUESTS = (pb.EraseMyDataRequest, pb.GetMonthRequest, pb.ExportMonthRequest, pb.SettleMonthRequest)
+SLOW_LIMIT_S = 900.0
 
 # The server's rate limiter counts a larger page as several requests.
 PAGE_SIZE = 99
@@ -159,6 +165,8 @@ class Connection:
         Raises:
             CallError: The request failed with a permanent error, or there is no time left to retry.
         """
+        if retries is None and isinstance(request, SLOW_REQUESTS):
+            retries = replace(self.retries, limit_s=max(self.retries.limit_s, SLOW_LIMIT_S))
         return await self._call_with_retries(
             request,
             lambda limit_s, metadata: method(request, timeout=limit_s, metadata=metadata),

@@ -3,7 +3,6 @@
 import copy
 from collections.abc import AsyncGenerator, Collection, Mapping
 from contextlib import aclosing
-from dataclasses import replace
 from datetime import datetime
 from types import TracebackType
 from typing import Any, ClassVar, Self
@@ -28,8 +27,6 @@ from gig.v1 import pb
 
 # A placeholder that the server replaces with the caller's ID.
 ME = "(me)"
-# Timeout for an erasure request, in seconds. Erasure scans the market's entire log.
-ERASURE_LIMIT_S = 900.0
 
 
 def _get_method_option(request: Message, extension: Any) -> Any:
@@ -373,6 +370,4 @@ class AsyncPerson(AsyncClient):
             WrongState: You are online, or have an open job, series, reservation or review.
         """
         request = pb.EraseMyDataRequest(request_id=request_id or new_request_id(), person_id=self._person_id)
-        retries = self._connection.retries
-        patient = replace(retries, limit_s=max(retries.limit_s, ERASURE_LIMIT_S))
-        return await self._connection.call(self._connection.transparency.EraseMyData, request, patient)
+        return await self._connection.call(self._connection.transparency.EraseMyData, request)

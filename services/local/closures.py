@@ -54,7 +54,8 @@ def _closes(zone: Zone, profile: Profile) -> bool:
 
 def save_closures(closures: Closures, folder: Path) -> None:
     """Record in a network's directory what it was prepared with."""
-    (folder / FILE).write_text(json.dumps({profile.name: area.wkt for profile, area in closures.items()}), "utf-8")
+    areas = {profile.name: shapely.to_wkt(area, rounding_precision=-1) for profile, area in closures.items()}
+    (folder / FILE).write_text(json.dumps(areas), "utf-8")
 
 
 def has_closures(network: Path) -> bool:
@@ -82,7 +83,7 @@ def describe_closure(streets: Sequence[Street], area: shapely.Geometry, profile:
     name = profile.name.lower()
     segments = np.concatenate([np.stack([street.positions[:-1], street.positions[1:]], axis=1) for street in streets])
     parts = shapely.get_parts(area)
-    lines = shapely.linestrings(np.flip(segments, axis=2))
+    lines = np.asarray(shapely.linestrings(np.flip(segments, axis=2)))
     hit_parts, hit_lines = shapely.STRtree(lines).query(parts, predicate="intersects")
     for part in np.delete(parts, hit_parts):
         place = f"{part.centroid.y:.4f}, {part.centroid.x:.4f}"

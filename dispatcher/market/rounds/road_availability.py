@@ -74,7 +74,8 @@ class RoadSupply(Supply):
         self._couriers = np.bincount(sides, minlength=len(self._spots))
 
         # The sides' middles, followed by the centres of the cells with a waiting job or the end of a plan.
-        stop_cells = grid.cells_at(*np.concatenate([self._pickups, self._ends], axis=1), STOP_RESOLUTION)
+        stops = np.concatenate([self._pickups, self._ends], axis=1)
+        stop_cells = grid.cells_at(stops[0], stops[1], STOP_RESOLUTION)
         cells, rows = np.unique(stop_cells, return_inverse=True)
         self._places = np.concatenate([self._spots[:, 0], grid.get_centres(cells)]).T.copy()
         self._job_rows, self._end_rows = np.split(rows + len(self._spots), [self._job_numbers.size])
@@ -82,7 +83,8 @@ class RoadSupply(Supply):
         self._by_pickup: dict[Point, _Surroundings] = {}
 
     def _survey_cell(self, cell: int) -> _Surroundings:
-        metres, seconds = self._travel.legs(*self._places, *np.array(self._grid.get_centre(cell)), self._now_s)
+        north, east = np.array(self._grid.get_centre(cell))
+        metres, seconds = self._travel.legs(self._places[0], self._places[1], north, east, self._now_s)
         seconds = seconds * self._pace
         side_s = seconds[: self._couriers.size]
         nearest = side_s.argsort(kind="stable")[:SPREAD_SIDES]
@@ -100,7 +102,8 @@ class RoadSupply(Supply):
         """Return the surroundings of a pickup's cell, with the nearest couriers added to its arrivals."""
         cell = self._grid.cell_at(*pickup, STOP_RESOLUTION)
         around = self._by_cell[cell] = self._by_cell.get(cell) or self._survey_cell(cell)
-        _, spot_s = self._travel.legs(*around.spots, np.array(pickup[0]), np.array(pickup[1]), self._now_s)
+        north, east = np.array(pickup[0]), np.array(pickup[1])
+        _, spot_s = self._travel.legs(around.spots[0], around.spots[1], north, east, self._now_s)
         return around._replace(arrivals=around.arrivals + self._count(spot_s * self._pace, around.spot_couriers))
 
     def estimate(self, latitude: float, longitude: float) -> Availability:

@@ -111,7 +111,8 @@ def test_edges_and_workers_export_how_busy_their_event_loops_are(observed: Obser
 
 
 def test_the_measures_of_each_market_come_from_the_worker_that_serves_it(observed: Observed) -> None:
-    found = observed.client.series("gig_policy_version")
+    while not (found := observed.client.series("gig_policy_version")):  # a scrape can time out on a busy machine
+        observed.client.wait_until("gig_policy_version")
     assert sorted(labels["market"] for labels, _ in found) == list(MARKETS)
 
 
