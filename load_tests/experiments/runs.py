@@ -18,6 +18,7 @@ from load_tests.experiments.design import Run
 from load_tests.experiments.provenance import unpack_plugins
 from load_tests.simulation.behaviour.settings import Behaviour
 from load_tests.simulation.replay.outcome import Record, evaluate_measures
+from load_tests.simulation.replay.recorded_values import FARE, list_recorded_amounts
 from load_tests.simulation.replay.scenario import prepare_scenario
 from load_tests.simulation.replay.trace_replay import TraceReplay, replay_day
 from load_tests.simulation.replay.window import WindowData, serialise_window
@@ -111,6 +112,10 @@ def _write(run: Run, files: Mapping[str, bytes]) -> None:
 
 def _build_outcome(run: Run, record: Record, replay: TraceReplay) -> dict[str, Any]:
     money = record.measures.records.money
+    measures = evaluate_measures(record.reading())
+    if replay.policy.jobs.use_recorded_amounts and FARE not in list_recorded_amounts(replay.scenario.day.trace):
+        # Recorded pay and modelled fares have no meaningful ratio.
+        measures |= {name: (unit, None) for name, (unit, _) in measures.items() if name.startswith("Take rate")}
 
     return {
         "digest": run.digest,
@@ -124,7 +129,7 @@ def _build_outcome(run: Run, record: Record, replay: TraceReplay) -> dict[str, A
         "fares_minor": money.fares,
         "margin_minor": money.net_fares - money.pay_without_tips(),
         "refused": replay.refused,
-        "measures": evaluate_measures(record.reading()),
+        "measures": measures,
     }
 
 

@@ -5,6 +5,7 @@ Unlike a replay, an audit needs no complete request. So every row is kept, and a
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from typing import Any
 
 import numpy as np
 import pyarrow as pa
@@ -21,9 +22,11 @@ class RecordedTrips:
 
     Attributes:
         batches: Tables with the columns of ``services.audit.trips.TripSource``. They can also have ``courier_id`` and
-            ``end``, which show overlapping trips. Reading them fills ``tally``.
+            ``end``, which show overlapping trips, and ``waited_s``, from the arrival to the start. Reading them fills
+            ``tally``.
         kind: The kind of all trips, if the batches have no such column.
         in_miles: Whether the source records distances in miles.
+        is_from_tlc: Whether the records are from New York's Taxi and Limousine Commission.
         rounding: The steps in which it records metres and seconds, if its publisher states them.
     """
 
@@ -34,14 +37,19 @@ class RecordedTrips:
     kind: str | None = None
     in_miles: bool = False
     rounding: tuple[float, float] | None = None
+    is_from_tlc: bool = False
     is_simulated: bool = False
+
+
+def measure_seconds(start: Any, end: Any) -> Any:
+    """Return the seconds between two Arrow columns of times."""
+    return pc.divide(pc.microseconds_between(start, end), float(SECOND))
 
 
 def select_trips(requests: pa.Table) -> pa.Table:
     """Return the trips in a batch of requests."""
     start = requests["recorded_pickup_time"]
     end = requests["recorded_dropoff_time"]
-    elapsed_s = pc.divide(pc.microseconds_between(start, end), float(SECOND))
     return pa.table(
         {
             "company": requests["company"],
@@ -52,7 +60,8 @@ def select_trips(requests: pa.Table) -> pa.Table:
             "end": end,
             **{name: requests[f"recorded_{name}_minor"] for name in ("pay", "fare", "tip")},
             "metres": requests["recorded_distance_m"],
-            "seconds": pc.coalesce(requests["recorded_duration_s"], elapsed_s),
+            "seconds": pc.coalesce(requests["recorded_duration_s"], measure_seconds(start, end)),
+            "waited_s": measure_seconds(requests["recorded_arrive_time"], start),
             "left_out": pc.if_else(pc.equal(requests["recorded_state"], "completed"), None, "not completed"),
         }
     )

@@ -104,6 +104,7 @@ def build_overview(moment: Moment, cell_rows: Sequence[Mapping[str, Any]]) -> di
         "planar": policy.planar,
         "jobs": reading.measures.count_jobs_by_state(),
         "couriers": records.count_couriers_by_state(),
+        "has_totals": has_totals,
         "cells": cell_rows,
         "has_surge": queries.has_surge(moment.market),
         "surge": _list_surges(moment.market),

@@ -1,5 +1,6 @@
 """`gig job place` and `gig job import`: enter orders for a client."""
 
+import shlex
 from collections import Counter
 from datetime import datetime, tzinfo
 from pathlib import Path
@@ -14,6 +15,7 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.core.formatting import format_moment, pluralise
 from dispatcher.core.messages import find_messages
 from dispatcher.core.times import timestamp_us
+from dispatcher.market.job_model import lifecycle
 from dispatcher.pricing.tariffs import get_default_kind
 from gig.client import InvalidRequest, OperatorClient
 from gig.client.messages import new_request_id
@@ -141,6 +143,8 @@ def import_jobs(
     client: Client,
     kind: Kind = "",
     column: Annotated[list[str] | None, _option("Column mapping, such as Due=cash. Repeatable.", "NAME=KIND")] = None,
+    deliver: Annotated[list[str] | None, _option("A status of orders to deliver. Repeatable.", "STATUS")] = None,
+    skip: Annotated[list[str] | None, _option("A status of orders to skip. Repeatable.", "STATUS")] = None,
     preview: options.Preview = False,
     apply_changes: Annotated[
         bool, typer.Option("--apply-changes", help="Update jobs whose rows have changed.")
@@ -171,6 +175,10 @@ def import_jobs(
     for mapping in column or ():
         heading, _, key = mapping.rpartition("=")
         request.columns.add(heading=heading, column=key)
+    if both := {*map(tidy, deliver or ())} & {*map(tidy, skip or ())}:
+        fail(f"--deliver and --skip both name the status {min(both)!r}", USAGE)
+    for texts, is_open in (deliver, True), (skip, False):
+        request.statuses.extend(pb.StatusMeaning(text=text, is_open=is_open) for text in texts or ())
 
     response = pb.ImportJobsResponse()
     with server.client(changes=True) as operator:
@@ -183,6 +191,7 @@ def import_jobs(
                     request.page_token = page.next_page_token
                     response.rows.extend(page.rows)
                     response.ignored_columns[:] = page.ignored_columns
+                    response.suggested_cash_heading = page.suggested_cash_heading
                     response.columns.extend(
                         column
                         for column in page.columns
@@ -221,6 +230,7 @@ _STATUSES = {
     pb.IMPORT_STATUS_SKIPPED: "hidden and skipped",
     pb.IMPORT_STATUS_MISSING: "no longer in the file",
     pb.IMPORT_STATUS_CANCELLED: "cancelled in the file",
+    pb.IMPORT_STATUS_CLOSED: "skipped by status",
 }
 
 
@@ -228,6 +238,8 @@ def _print_import(result: pb.ImportJobsResponse, zone: tzinfo) -> None:
     table = Table(Column("row", justify="right"), "reference", "to", "read as", "price", "job", "result", box=None)
     for row in result.rows:
         outcome = _STATUSES[row.status]
+        if row.status == pb.IMPORT_STATUS_CLOSED:
+            outcome = f"skipped: {row.status_text}"
         if any(match.approximate for match in row.matches):
             outcome += ", approximate"
         table.add_row(
@@ -262,6 +274,12 @@ def _print_import(result: pb.ImportJobsResponse, zone: tzinfo) -> None:
         if row.HasField("error"):
             parts = (f"Row {row.row}", row.error.heading, row.error.message)
             typer.echo(": ".join(part for part in parts if part), err=True)
+    reasons = {row.error.reason for row in result.rows}
+    if "STATUS_UNKNOWN" in reasons:
+        typer.echo("Answer once for each unknown status, with --deliver STATUS or --skip STATUS.", err=True)
+    if "NO_CASH" in reasons and result.suggested_cash_heading:
+        option = shlex.quote(f"{result.suggested_cash_heading}=cash")
+        typer.echo(f"To collect that amount for orders paid on delivery only, add --column {option}", err=True)
     if any(row.error.has_approximate_match for row in result.rows):
         typer.echo("To accept all approximate positions, import the file with --accept-approximate.", err=True)
     if counts[pb.IMPORT_STATUS_ERROR]:
@@ -270,7 +288,9 @@ def _print_import(result: pb.ImportJobsResponse, zone: tzinfo) -> None:
 
 def _print_row_notes(row: pb.ImportedRow, zone: tzinfo) -> None:
     """Print how a row differs from the existing job, and any addresses that the geocoder did not match exactly."""
-    if row.status == pb.IMPORT_STATUS_CANCELLED and row.job_id:
+    if row.status == pb.IMPORT_STATUS_CANCELLED and row.job_state == lifecycle.PICKED_UP:
+        typer.echo(f"Row {row.row}: job #{row.number} has already been picked up.")
+    elif row.status == pb.IMPORT_STATUS_CANCELLED and row.job_id and row.job_state not in lifecycle.TERMINAL:
         typer.echo(f"Row {row.row}: job #{row.number} is still booked. To cancel it, run: gig job cancel {row.number}")
 
     for difference in row.differences:

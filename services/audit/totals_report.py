@@ -8,6 +8,7 @@ from dispatcher.core.formatting import pluralise
 from services.analysis.page import Row, Section
 from services.audit.laws import LawResult
 from services.audit.observations import format_amount
+from services.audit.rate_cards import RateCard
 from services.audit.totals import Accounts, GroupTotals, Totals
 
 UNKNOWN = "–"
@@ -54,7 +55,11 @@ def summarise_totals(accounts: Accounts, currency: str) -> list[tuple[str, str]]
         findings += (("", text) for text in details if text)
 
     if accounts.companies:
-        findings += (("Law", law.caveat) for law in accounts.companies[0].laws.values() if law.caveat)
+        for name, law in accounts.companies[0].laws.items():
+            rates = sorted({text for company in accounts.companies for text in company.laws[name].rates})
+            texts = [f"Rates of {name}." if rates else "", *rates, law.caveat]
+            if any(texts):
+                findings.append(("Law", " ".join(filter(None, texts))))
     if accounts.left_out:
         rows = sum(entry.rows for entry in accounts.left_out)
         shares = [entry.pay_share for entry in accounts.left_out if entry.pay_share is not None]
@@ -103,20 +108,30 @@ def _describe_cards(company: Totals, groups: Sequence[GroupTotals]) -> str:
 
     # Rates change, so name the first and the last period's card.
     cards.sort(key=lambda item: item[0])
-    by_period = sorted({group.period or "": card.text for _, card, group in cards}.items())
+    by_period = sorted({group.period or "": _name_card(card) for _, card, group in cards if card.rates}.items())
+    if not by_period:
+        return ""
+
     (first_day, first), (last_day, last) = by_period[0], by_period[-1]
     usual = f"is {last}" if first == last else f"was {first} from {first_day}, and {last} from {last_day}"
     return f"{company.share_on_cards:.0%} of trips follow a rate card. The most common {usual}."
 
 
+def _name_card(card: RateCard) -> str:
+    laws = " and ".join(card.legal_minimum_of)
+    return f"{card.text} (exactly the legal minimum rates of {laws})" if laws else card.text
+
+
 def _describe_law(company: Totals, groups: Sequence[GroupTotals], name: str, currency: str) -> str:
     law = company.laws[name]
     if not law.checked:
-        return f"{name}: none of these trips can be checked."
+        return f"{name}: none of these trips can be checked. {law.unchecked_reason}."
 
     sentences = [f"{name}: {pluralise(law.checked, 'trip')} checked."]
-    if law.at_minimum is not None:
-        sentences.append(f"{law.at_minimum / law.checked:.0%} paid the minimum to within {format_amount(1, currency)}.")
+    if law.at_minimum is not None and law.with_known_minimum:
+        whose = f" of the {law.with_known_minimum:,} whose minimum is known" if law.cost_at_most is None else ""
+        share = law.at_minimum / law.with_known_minimum
+        sentences.append(f"{share:.0%}{whose} paid the minimum to within {format_amount(1, currency)}.")
 
     # Trips with higher rates leave the total open-ended, so say separately what is known about the others.
     results = [group.laws[name] for group in groups if group.laws[name].checked]
@@ -200,7 +215,7 @@ def _build_totals(months: Sequence[Totals], currency: str) -> Section:
 def _build_cards(groups: Sequence[GroupTotals]) -> Section:
     rows: list[Row] = []
     for group in (group for group in groups if group.share_on_cards is not None):
-        cards = [(f"{card.share:.0%}", card.text) for card in group.cards] or [("", "no fixed rate card")]
+        cards = [(f"{card.share:.0%}", _name_card(card)) for card in group.cards] or [("", "no fixed rate card")]
         rows += (Row(("" if index else label_totals(group), *cells)) for index, cells in enumerate(cards))
     return Section("Rate cards", CARDS_NOTE, ("trips", "share", "formula"), rows, is_text=True)
 
@@ -213,7 +228,8 @@ def _build_law(accounts: Accounts, name: str, currency: str) -> Section:
         law = totals.laws[name]
         counts = []
         if law.below is not None:
-            counts = [f"{law.at_minimum:,}", _mark_bound(law, f"{law.below:,}"), _format_shortfall(law, currency)]
+            at_minimum = f"{law.at_minimum:,}" if law.with_known_minimum else UNKNOWN
+            counts = [at_minimum, _mark_bound(law, f"{law.below:,}"), _format_shortfall(law, currency)]
         if law.checked:
             rows.append(Row((label_totals(totals), f"{law.checked:,}", *counts, _format_cost(law, currency))))
 

@@ -34,6 +34,8 @@ TRIPS = pl.Schema(
         "tip": pl.Int64(),
         "metres": pl.Float64(),
         "seconds": pl.Float64(),
+        # How much of the duration may not be paid time, beyond rounding.
+        "doubtful_seconds": pl.Float64(),
     }
 )
 PAY = pl.col("pay")

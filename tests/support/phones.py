@@ -12,6 +12,7 @@ from dispatcher.market import Market, queries
 from dispatcher.market.engine.scheduler import SimulatedPositions
 from dispatcher.market.state.positions import Phones, PositionDelta
 from geo.positions.live_index import PositionUpdates
+from geo.positions.presence import Sightings
 from geo.travel.roads.model import Roads
 from geo.units import Ints, to_e7
 from gig.v1 import pb
@@ -67,6 +68,10 @@ class PhoneBench(MarketHarness):
         self.take(self.market.decide_suspension(self.now))
         self.restart()
         self.take(self.market.decide_resumption(self.now, secret=b""))
+
+    @property
+    def trail(self) -> Sightings:
+        return self._trail.get_sightings(1)
 
     def _get_delta(self, _now_us: int) -> PositionDelta:
         """Return Bo's live position if it differs from the log, as a server does for each round."""

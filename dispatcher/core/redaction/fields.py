@@ -155,7 +155,7 @@ PERSONAL_FIELDS: dict[type[Any], tuple[_Fields, ...]] = {
     pb.CourierClosing: (_Fields(("reason",), ERASURE, _is_courier),),
     pb.Admission: (_Fields(("documents",), ERASURE, _is_courier),),
     pb.Profile: (
-        _Fields(("display_name", "phone", "place.label", "place", "roles", "columns"), ERASURE, _is_person),
+        _Fields(("display_name", "phone", "place.label", "place", "roles", "columns", "statuses"), ERASURE, _is_person),
         _Fields(("vehicle", "shares_phone"), ERASURE, _is_person),
     ),
     pb.Rating: (_Fields(("comment", "tags"), ERASURE, _is_rater),),

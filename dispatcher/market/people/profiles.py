@@ -82,6 +82,13 @@ def set_profile(state: MarketState, request: pb.SetProfileRequest, context: Cont
         del profile.columns[:]
         profile.columns.extend(columns[-MAX_COLUMNS:])
 
+    if request.statuses:
+        new_statuses = {status.text.casefold(): status for status in request.statuses}
+        statuses = [status for status in profile.statuses if status.text.casefold() not in new_statuses]
+        statuses += (status for status in new_statuses.values() if status.HasField("is_open"))
+        del profile.statuses[:]
+        profile.statuses.extend(statuses[-MAX_COLUMNS:])
+
     body = context.add().profile_set
     body.profile.CopyFrom(profile)
     body.operator_id = "" if is_own else context.caller_id

@@ -29,6 +29,7 @@ from load_tests.traces.formats.tlc_files import (
 )
 from load_tests.traces.schema import FLAGS, Tally, get_columns
 from load_tests.traces.time_columns import DateOrder, parse_local_times, parse_start_times, resolve_trip_times
+from load_tests.traces.trips import measure_seconds
 from services.runtime.progress import ProgressCallback
 
 
@@ -37,7 +38,17 @@ def read_trips(file: TlcFile, tally: Tally, report: ProgressCallback) -> Iterato
     names = file.names
     duration = names.seconds if names.seconds.lower() in read_column_names(file.path) else names.dropoff
     zones = names.places if names.has_zones else ()
-    columns = [names.pickup, duration, *zones, names.miles, names.fare, names.pay, names.tip, *names.labels]
+    columns = [
+        names.arrive,
+        names.pickup,
+        duration,
+        *zones,
+        names.miles,
+        names.fare,
+        names.pay,
+        names.tip,
+        *names.labels,
+    ]
     date_order = file.build_date_order(None, tally)
 
     for _, table in file.read(list(filter(None, columns)), tally, report):
@@ -61,6 +72,10 @@ def _build_trips(table: pa.Table, names: ColumnNames, date_order: DateOrder, tal
         pickup, dropoff = resolve_trip_times(*times)
         seconds = np.where((pickup == MISSING_US) | (dropoff == MISSING_US), np.nan, (dropoff - pickup) / SECOND)
     trips["seconds"] = clean_durations(seconds, tally)
+
+    if names.arrive in cells:
+        arrive = parse_start_times(cells[names.arrive], NEW_YORK, date_order, Tally())
+        trips["waited_s"] = measure_seconds(arrive, trips["time"])
 
     if names.miles in cells:
         metres = to_floats(cells[names.miles]) * METRES_PER_MILE

@@ -1,10 +1,10 @@
 // Places as text and on small maps: an offer's rounded positions, and the way to the next stop.
 import { courierId, link, state } from "/assets/courier/state.js";
 import { ask } from "/assets/shared/calls.js";
-import { colour, el } from "/assets/shared/elements.js";
+import { el } from "/assets/shared/elements.js";
 import { circleAround, METRES_PER_DEGREE, metresPerDegreeEast } from "/assets/shared/extent.js";
 import { gettext } from "/assets/shared/language.js";
-import { collection, coordinates, feature, hasMapLibrary, StreetMap } from "/assets/shared/map.js";
+import { coordinates, hasMapLibrary, StreetMap } from "/assets/shared/map.js";
 import { addressAt } from "/assets/shared/stops.js";
 
 // Clockwise from north. Each entry describes a stop relative to the pickup, then the pickup relative to the courier.

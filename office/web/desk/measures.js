@@ -11,7 +11,8 @@ import { gettext } from "/assets/shared/language.js";
 const total = (counts) => Object.values(counts).reduce((a, b) => a + b, 0);
 const countWaiting = (jobs) => (jobs.queued ?? 0) + (jobs.offered ?? 0);
 
-export function showNow({ jobs, couriers, mean_waits_s: waits, time, longest_wait_s: longest, long_wait_s: limit }) {
+export function showNow(overview) {
+  const { jobs, couriers, mean_waits_s: waits, time, longest_wait_s: longest, long_wait_s: limit } = overview;
   const waiting = countWaiting(jobs);
   const tooLong = waiting && (longest >= limit || !total(couriers)) ? "bad" : null;
   $("now-title").textContent = inPast() ? gettext("At {time}", { time: moment(time) }) : gettext("Now");
@@ -19,7 +20,7 @@ export function showNow({ jobs, couriers, mean_waits_s: waits, time, longest_wai
     [gettext("jobs waiting"), number(waiting), "", "", tooLong],
     [gettext("longest wait"), waiting && longest != null ? span(longest) : "–", "", "", tooLong],
     [gettext("jobs awaiting pickup"), number((jobs.assigned ?? 0) + (jobs.at_pickup ?? 0))],
-    [gettext("jobs completed"), number(jobs.completed ?? 0)],
+    [gettext("jobs completed"), overview.has_totals === false ? "–" : number(jobs.completed ?? 0)],
     [gettext("average time to accept"), waits.accept == null ? "–" : span(waits.accept)],
     [gettext("average wait for pickup"), waits.pickup == null ? "–" : span(waits.pickup)],
     [gettext("couriers online"), number(total(couriers))],

@@ -1,7 +1,7 @@
 // The worker's page: the signed-in person's hours, pay and decisions. It reloads whenever the feed reports a change.
 
 import { ACCOUNTS, COURIER_CASH, cashHeld, describeCash } from "/assets/shared/accounts.js";
-import { ask, feed, inMarket, loadMarket } from "/assets/shared/calls.js";
+import { ask, feed, inMarket, loadMarket, rebuildingText } from "/assets/shared/calls.js";
 import * as charts from "/assets/shared/charts.js";
 import * as decision from "/assets/shared/decision.js";
 import { $, button, el, figures, icon, monthInput, onThemeChange, table } from "/assets/shared/elements.js";
@@ -422,7 +422,13 @@ function showPriceChange(measures, currency) {
 }
 
 async function loadMeasures() {
-  const response = await ask("TransparencyService/GetMyMeasures", { courierId: me });
+  const response = await ask("TransparencyService/GetMyMeasures", { courierId: me }).catch((problem) => {
+    if (!rebuildingText(problem)) throw problem;
+    $("measures-window").textContent = rebuildingText(problem);
+    return null;
+  });
+  if (!response) return;
+
   const { measures = [], time, currencyCode, currencyDigits, guarantees } = response;
   const currency = { code: currencyCode, digits: currencyDigits ?? 0 };
   showPriceChange(measures, currency);

@@ -1,7 +1,7 @@
 // The page for courier representatives: the policy, documents and market-wide measures. It shows no data about
 // individuals.
 import { startBoards } from "/assets/boards/boards.js";
-import { ask, loadMarket } from "/assets/shared/calls.js";
+import { ask, loadMarket, rebuildingText } from "/assets/shared/calls.js";
 import { $, choice, copyField, el, field, monthInput } from "/assets/shared/elements.js";
 import { startPage } from "/assets/shared/frame.js";
 import { keySection } from "/assets/shared/keys.js";
@@ -27,7 +27,7 @@ async function followMeasures(seesCurves) {
     boards.showValues(Object.fromEntries(measures.map((measure) => [measure.slug, valuesByKey(measure)])), { audit });
     if (!measures.length && !seesCurves) notice = gettext("Metrics appear once ten couriers have completed a job.");
   } catch (problem) {
-    notice = problem.message;
+    notice = rebuildingText(problem) || problem.message;
   }
 
   if ($("measures-text").textContent !== notice) $("measures-text").textContent = notice;

@@ -11,7 +11,7 @@ import {
   nameOf,
 } from "/assets/month/amounts.js";
 import { openPeriod } from "/assets/month/period.js";
-import { MORE_ROWS, OPEN, Periods } from "/assets/month/periods.js";
+import { loadPeriods, MORE_ROWS, OPEN } from "/assets/month/periods.js";
 import { download, settle, wholeList } from "/assets/month/requests.js";
 import { wagesSection } from "/assets/month/wages.js";
 import { ACCOUNTS, COURIER_CASH } from "/assets/shared/accounts.js";
@@ -65,7 +65,7 @@ export async function showMonth(container) {
   const body = el("div", { class: "stack" }, el("p", { class: "quiet" }, gettext("Loading…")));
   /** @type {api.GetMonthResponse} */
   let summary = null;
-  /** @type {Periods[]} */
+  /** @type {import("/assets/month/periods.js").Periods[]} */
   let lists = [];
   let policy = null;
   let latest = 0;
@@ -75,12 +75,7 @@ export async function showMonth(container) {
       ask("PayService/GetMonth", { month: chosenMonth(), pageSize: 1 }),
       policy ?? loadMarket(),
     ]);
-    const loaded = [];
-    for (const total of response.totals ?? []) {
-      const earlier = summary?.month === response.month && lists.find((list) => list.total.account === total.account);
-      const count = Math.max(earlier ? earlier.loaded.length : 0, MORE_ROWS);
-      loaded.push(await new Periods(response.month, total).loadUntil(count));
-    }
+    const loaded = await loadPeriods(response, summary?.month === response.month ? lists : []);
     if (mine !== latest) return;
     [summary, policy, lists] = [response, rules, loaded];
     heading.textContent = monthName(summary.month);
@@ -114,7 +109,7 @@ export async function showMonth(container) {
   const askForAll = async () => {
     // Settle the amounts that are shown, and fetch the others.
     const shown = lists.flatMap((list) => list.loaded).filter(isOpen);
-    const keyOf = ({ account, personId }) => `${account} ${personId}`;
+    const keyOf = ({ account = "", personId = "" }) => `${account} ${personId}`;
     const shownKeys = new Set(shown.map(keyOf));
     const hasOthers = shown.length < lists.reduce((count, { total }) => count + (total.openPeriods ?? 0), 0);
     const { periods: others } = hasOthers
@@ -125,7 +120,11 @@ export async function showMonth(container) {
     if (await choose(monthName(summary.month), [el("p", {}, question)], { confirm: gettext("Confirm") }))
       settling(() => periods)();
   };
-  const all = button(gettext("Mark all as settled"), attempting(error, askForAll), { class: "primary", icon: "check", disabled: true });
+  const all = button(gettext("Mark all as settled"), attempting(error, askForAll), {
+    class: "primary",
+    icon: "check",
+    disabled: true,
+  });
   const files = [
     [gettext("Summary (CSV)"), false],
     [gettext("Job by job (CSV)"), true],
@@ -162,7 +161,7 @@ export async function showMonth(container) {
 
 /**
  * @param {api.GetMonthResponse} response
- * @param {Periods[]} lists
+ * @param {import("/assets/month/periods.js").Periods[]} lists
  * @param {api.Policy} policy
  */
 function contentOf({ month, wages, totals = [] }, lists, policy, actions) {
@@ -220,7 +219,7 @@ function contentOf({ month, wages, totals = [] }, lists, policy, actions) {
 /**
  * Create the table for one account.
  * @param {string} month
- * @param {Periods} list
+ * @param {import("/assets/month/periods.js").Periods} list
  */
 function sectionOf(month, list, actions) {
   const { total, loaded: periods } = list;
@@ -265,9 +264,11 @@ function sectionOf(month, list, actions) {
     list.hasMore &&
     button(
       gettext("Show more"),
-      attempting(actions.error, async () =>
-        section.replaceWith(sectionOf(month, await list.loadUntil(periods.length + MORE_ROWS), actions)),
-      ),
+      attempting(actions.error, async () => {
+        const longer = sectionOf(month, await list.loadUntil(periods.length + MORE_ROWS), actions);
+        section.replaceWith(longer);
+        Object.assign(longer, { tabIndex: -1 }).focus({ preventScroll: true });
+      }),
     );
   const reversed = isDebt(total.account)
     ? gettext("A negative amount means you owe them.")

@@ -91,14 +91,14 @@ export class ColumnChoices {
     if (guessed.length || (meanings.size && !hasAddress)) this.element.open = true;
   }
 
+  /** Map the column with this heading to a field. */
+  choose(heading, column) {
+    this.chosen = [...this.chosen.filter((meaning) => meaning.heading !== heading), { heading, column }];
+    this.changed();
+  }
+
   #field(heading) {
-    const onchange = ({ target }) => {
-      this.chosen = [
-        ...this.chosen.filter((meaning) => meaning.heading !== heading),
-        { heading, column: target.value },
-      ];
-      this.changed();
-    };
+    const onchange = ({ target }) => this.choose(heading, target.value);
     return field(heading, choice({ name: heading, onchange }, this.options));
   }
 }

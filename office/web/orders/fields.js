@@ -26,6 +26,8 @@ const SENTENCES = {
   BAD_AMOUNT: gettext("Enter an amount such as 12.50, without a thousands separator."),
   BAD_WEIGHT: gettext("Enter a weight such as 2.5 kg, without a thousands separator."),
   BAD_PHONE: gettext("Enter one full phone number, starting with 0 or the country code."),
+  NO_CASH: gettext("This order is paid on delivery. Match the column with its amount above, or enter it in the file."),
+  STATUS_UNKNOWN: gettext("Choose above whether orders with this status need a delivery."),
   BAD_GOODS: gettext("Enter “meal”, “express” or “parcel”, or leave it blank."),
   BAD_CLIENT: gettext("Enter an existing client’s name or ID, or match this column to a different field above."),
   BAD_PROOF: gettext("Enter “code”, “photo” or “signature”, or leave it blank."),

@@ -2,6 +2,7 @@
 
 import { ColumnChoices, differenceLine, understood } from "/assets/orders/columns.js";
 import { AddressField, ClientField, kindChoice, sentenceOf, violationsOf } from "/assets/orders/fields.js";
+import { cashSuggestion, StatusChoices } from "/assets/orders/statuses.js";
 import { ask, loadMarket, requestId } from "/assets/shared/calls.js";
 import { attempting, badge, button, el, errorLine, icon, openDialog, table, toast } from "/assets/shared/elements.js";
 import { jobState, placeName } from "/assets/shared/formats.js";
@@ -12,8 +13,11 @@ import { write } from "/assets/shared/writes.js";
 
 const MAX_FILE_BYTES = 512 * 1024;
 const [SKIPPED, MISSING, CANCELLED] = ["SKIPPED", "MISSING", "CANCELLED"].map((name) => `IMPORT_STATUS_${name}`);
+const CLOSED = "IMPORT_STATUS_CLOSED";
+const BEFORE_PICKUP = ["SCHEDULED", "QUEUED", "ASSIGNED", "AT_PICKUP"].map((name) => `JOB_STATE_${name}`);
 /** @param {api.ImportedRow} row */
-const isWithdrawn = ({ status, jobId }) => status === MISSING || (status === CANCELLED && Boolean(jobId));
+const isWithdrawn = (row) =>
+  row.status === MISSING || (row.status === CANCELLED && BEFORE_PICKUP.includes(row.jobState));
 // Limit the list of ignored columns, because web shop exports have dozens that an order doesn't need.
 const SHOWN_COLUMNS = 8;
 const [DIFFERS, CHANGED, ASKED] = ["DIFFERS", "CHANGED", "CHANGE_ASKED"].map((name) => `IMPORT_STATUS_${name}`);
@@ -103,8 +107,11 @@ function matchLine({ field, text = "", found = "", approximate }, spec) {
  * Return a warning if placing or applying a row may be a mistake.
  * @param {api.ImportedRow} row
  */
-function warningOf({ status, wasEdited, isMoved, spec, similarNumber: number, jobId }) {
-  if (status === CANCELLED && jobId)
+function warningOf(row) {
+  const { status, wasEdited, isMoved, spec, similarNumber: number } = row;
+  if (status === CANCELLED && row.jobState === "JOB_STATE_PICKED_UP")
+    return gettext("Job #{number} has already been picked up.", { number: row.number });
+  if (status === CANCELLED && isWithdrawn(row))
     return gettext("This order is still booked. If a courier already accepted it, a cancellation fee may apply.");
   if (status === MISSING)
     return gettext(
@@ -155,8 +162,11 @@ class Import {
     this.onImported = onImported;
     this.error = errorLine();
     this.columns = new ColumnChoices(clientId !== viewerId(), () => this.#check());
+    this.statuses = new StatusChoices(() => this.#check());
+    this.cash = el("div", { hidden: true });
     this.client = new ClientField(clientId, () => {
       this.columns.reset();
+      this.statuses.reset();
       this.pickup.set(this.client.profile?.place ?? null);
       this.#check();
     });
@@ -229,6 +239,8 @@ class Import {
       el("div", { class: "who" }, this.client.element, this.pickup.element, this.kindField),
       this.target,
       this.columns.element,
+      this.statuses.element,
+      this.cash,
       this.repeatsField,
       this.approximateField,
     );
@@ -281,6 +293,7 @@ class Import {
       kind: /** @type {api.JobKind} */ (this.kind.value),
       defaultPickup: this.pickup.place ?? undefined,
       columns: this.columns.chosen,
+      statuses: this.statuses.chosen,
       choices: [...this.#choices.values()],
       // Apply changes only for rows whose differences the user has seen and left ticked.
       applyChanges: !preview,
@@ -297,7 +310,7 @@ class Import {
         rows.push(...page.rows);
         request.pageToken = page.nextPageToken;
         Object.assign(this.progress, { max: page.totalRows, value: rows.length });
-        this.columns.show(page);
+        this.#showQuestions(page);
         this.notice.textContent = page.ignoredColumns
           ? gettext("These columns are hidden or unrecognised and won’t be imported: {names}", {
               names:
@@ -318,6 +331,15 @@ class Import {
         this.#show(preview ? rows : [...rows, ...this.#rows.slice(rows.length)]);
       }
     }
+  }
+
+  /** @param {api.ImportJobsResponse} page */
+  #showQuestions(page) {
+    const heading = page.suggestedCashHeading;
+    this.columns.show(page);
+    this.statuses.show(page);
+    this.cash.replaceChildren(heading ? cashSuggestion(heading, () => this.columns.choose(heading, "cash")) : "");
+    this.cash.hidden = !heading;
   }
 
   /** Preview the file. */
@@ -360,11 +382,15 @@ class Import {
   }
 
   /**
-   * Cancel the job for a row that was deleted from the file. An operator cancels on the client's behalf.
+   * Cancel the job for a row that is cancelled or was deleted. An operator cancels on the client's behalf.
    * @param {api.ImportedRow} row
    */
-  async #cancel({ jobId, clientId }) {
-    const request = { reason: gettext("The order is no longer in the file") };
+  async #cancel({ jobId, clientId, status }) {
+    const reason =
+      status === MISSING
+        ? gettext("The order is no longer in the file")
+        : gettext("The order is cancelled in the file");
+    const request = { reason };
     if (clientId === viewerId()) await write("JobService/CancelJob", { ...request, clientId, jobId });
     else {
       const { results } = await write("OperationsService/Intervene", {
@@ -421,6 +447,7 @@ class Import {
       [having(DIFFERS), "warn", gettext("Rows that differ: {count}", { count: having(DIFFERS).length })],
       [missing, "warn", gettext("No longer in the file: {count}", { count: missing.length })],
       [having(CANCELLED), "warn", gettext("Cancelled in the file: {count}", { count: having(CANCELLED).length })],
+      [having(CLOSED), "", gettext("No delivery needed: {count}", { count: having(CLOSED).length })],
       [rough, "warn", ngettext("{count} approximate", "{count} approximate", rough.length)],
       [having(SKIPPED), "warn", gettext("Hidden rows: {count}", { count: having(SKIPPED).length })],
       [failed, "bad", ngettext("{count} with an error", "{count} with errors", failed.length)],
@@ -511,6 +538,7 @@ class Import {
       [SKIPPED]: [gettext("hidden and skipped")],
       [MISSING]: withdrawn(gettext("no longer in the file")),
       [CANCELLED]: withdrawn(gettext("cancelled in the file")),
+      [CLOSED]: [gettext("skipped: {status}", { status: row.statusText ?? "" })],
       [DIFFERS]: [gettext("differs from #{number}", { number }), "warn"],
       [CHANGED]: [gettext("#{number} changed", { number }), "good"],
       [ASKED]: [gettext("waiting for courier"), "info"],
@@ -544,7 +572,8 @@ class Import {
    * @param {api.ImportedRow} row
    */
   #advice(row) {
-    const { heading, reason, message, candidates = [], hasApproximateMatch } = row.error;
+    const { reason, message, candidates = [], hasApproximateMatch } = row.error;
+    const heading = { STATUS_UNKNOWN: row.statusText, NO_CASH: "" }[reason] ?? row.error.heading;
     const sentence = hasApproximateMatch
       ? gettext(
           "We found the street but not the building. Accept an approximate location, or search for a nearby place.",

@@ -171,6 +171,12 @@ export const detailOf = (problem, type) =>
 /** Return the reason code of a failed RPC. */
 export const reasonOf = (problem) => detailOf(problem, "ErrorInfo").reason;
 
+/** Return why there are no measures, if a problem says that they are being rebuilt, and otherwise an empty string. */
+export const rebuildingText = (problem) =>
+  reasonOf(problem) === "MEASURES_REBUILDING"
+    ? gettext("The stats are being recalculated after an update. Pay isn’t affected.")
+    : "";
+
 /** Return [field path, description] for each invalid field in a failed RPC. Limits on amounts are given as money. */
 export function invalidFieldsOf(problem) {
   const {

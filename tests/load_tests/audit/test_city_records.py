@@ -144,7 +144,7 @@ def test_a_floor_per_pay_period_gives_a_range(tmp_path: Path) -> None:
     rates = [{"per_mile_thousandths": 128_000, "per_minute_thousandths": 31_000}]
     floor = pb.PayFloor(counts=pb.COUNTED_WORK_TRIP, settled=pb.SETTLED_BY_PAY_PERIOD, rates=rates)
     path = write_trips(tmp_path / "trips.parquet", [build_trip(pay=4), build_trip(pay=6)])
-    audit = run_audit(read_observations(path, None, None), [], [Law("pooled", [floor])], None)
+    audit = run_audit(read_observations(path, None, None), [], [Law("pooled", [floor], "USD")], None)
     (law,) = audit.companies[0].laws.values()
     assert (law.cost_at_least, law.cost_at_most, law.below) == (166 - 34, 166, None)
 
@@ -232,3 +232,42 @@ def test_the_real_sample_has_its_published_totals_and_the_legal_rate_cards() -> 
     cards = [(group.group, card.text) for group in result.totals for card in group.cards]
     legal = [("standard", "$1.283 per mile + $0.681 per minute"), ("accessible", "$1.601 per mile + $0.681 per minute")]
     assert cards == 2 * legal
+
+
+def test_a_start_by_ubers_timer_gets_twenty_seconds_and_the_law_still_costs_its_cents(tmp_path: Path) -> None:
+    # 2 miles and 10 minutes are due 262.8 + 564 = 827 cents. 20 s less would be 808.
+    cases = [(120, 8.22, "HV0003"), (120, 8.00, "HV0003"), (60, 8.22, "HV0003"), (120, 8.22, "HV0005")]
+    rows = [
+        build_trip(pay=pay, on_scene_datetime=DAYS[2] - timedelta(seconds=waited_s), hvfhs_license_num=company)
+        for waited_s, pay, company in cases
+    ]
+    audit = research.audit(write_trips(tmp_path / "trips.parquet", rows), statute="nyc-tlc")
+    lyft, uber = (company.laws["nyc-tlc"] for company in audit.companies)
+    assert (uber.below, uber.shortfall, uber.cost_at_most, lyft.below) == (2, 27 + 5, 5 + 27 + 5, 1)
+    assert any("2 min after" in note for note in audit.notes)
+    assert uber.rates[0].startswith("From 2023-03-13: $1.314 a mile plus $0.564 a minute. Source: crains")
+
+
+def test_a_card_has_its_minimum_and_says_that_it_is_the_law(tmp_path: Path) -> None:
+    sizes = [(1 + index % 37 / 4, 300 + index * 53 % 1500) for index in range(600)]
+    sizes += [(0.3 + index / 100, 100 + index) for index in range(15)]
+    rows = [
+        build_trip(miles, seconds, max(round(1.314 * miles + 0.564 * seconds / 60, 2), 4)) for miles, seconds in sizes
+    ]
+    rows.append(build_trip(pay=8.27, wav_match_flag="Y"))
+    audit = research.audit(write_trips(tmp_path / "trips.parquet", rows), statute=["nyc-tlc", "seattle"])
+    [card] = audit.totals[0].cards
+    assert (card.minimum, card.legal_minimum_of, card.share) == (400, ("nyc-tlc",), pytest.approx(1))
+
+    laws = audit.companies[0].laws
+    assert (laws["nyc-tlc"].checked, laws["nyc-tlc"].with_known_minimum, laws["nyc-tlc"].at_minimum) == (616, 615, 600)
+    assert (laws["seattle"].checked, "delivery" in laws["seattle"].unchecked_reason) == (0, True)
+
+
+@pytest.mark.parametrize(("trips_a_day", "days"), [(1, 3), (4, 1), (8, 20)])
+def test_a_part_time_couriers_overlapping_exports_are_rejected(tmp_path: Path, trips_a_day: int, days: int) -> None:
+    times = [DAYS[2] + timedelta(days=day, seconds=7 + 900 * trip) for day in range(30) for trip in range(trips_a_day)]
+    rows = [build_trip(time=time) for time in times]
+    files = [write_trips(tmp_path / "a.csv", rows[: days * trips_a_day]), write_trips(tmp_path / "b.csv", rows)]
+    with pytest.raises(research.TraceError, match="has the same trips"):
+        research.audit(files)

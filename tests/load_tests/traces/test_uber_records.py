@@ -7,6 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from gig import research
 from load_tests.traces.errors import TraceError
 from load_tests.traces.formats.uber_records import Archive, read_archive
 from load_tests.traces.reading import DEFAULT_OPTIONS
@@ -67,6 +68,21 @@ def test_a_ride_gets_only_the_payment_at_the_time_of_its_request(tmp_path: Path)
     archive, tally = read(tmp_path, RIDE, PAYMENTS + "50,USD,x,existing_driver_incentive,2022-01-03 09:50\n")
     assert archive.workers[0].trips[0].pay is None
     assert tally.noted == {"payments that match no trip, ignored ($50.00 in total)": 1}
+    assert [(entry.reason, entry.pay) for entry in research.audit(tmp_path).left_out] == [
+        ("payment that matches no trip", 5000)
+    ]
+
+
+@pytest.mark.parametrize("time", ["09:59:59", "09:56:50"])
+def test_a_payment_that_is_stamped_early_finds_its_ride_which_a_split_fare_repeats(tmp_path: Path, time: str) -> None:
+    rides = RIDES + "fare_split,2022-01-03 10:00\ncompleted,2022-01-03 10:00\n"
+    archive, _ = read(tmp_path, rides, PAYMENTS + f"12,USD,x,driver_payment_fares,2022-01-03 {time}\n")
+    assert [trip.pay for trip in archive.workers[0].trips] == [1200]
+
+
+def test_tips_are_unknown_without_the_payments(tmp_path: Path) -> None:
+    read(tmp_path, RIDE)
+    assert research.audit(tmp_path).companies[0].tips is None
 
 
 def test_completed_deliveries_get_the_payments_of_the_preceding_hour_in_order(tmp_path: Path) -> None:

@@ -353,3 +353,18 @@ async def test_a_file_of_several_pages_has_each_job_once_and_no_formula(
     assert rows[0]["total"] == f"{jobs[0].money.fare_minor_units / 100:.2f}".replace(".", point)
     assert int(rows[0]["distance_metres"]) == jobs[0].trip_distance_metres > 0
     assert [rows[0][name] for name in ("persons", "wheelchairs", "parcels", "weight_grams")] == ["1", "0", "0", "0"]
+
+
+async def test_an_erasure_between_two_pages_ends_the_list_instead_of_skipping_rows(coop) -> None:
+    async with coop() as here:
+        for client_id in "ann", "shop":
+            await here.serve(client_id)
+        await here.pay("ann")
+        request = pb.GetMonthRequest(page_size=1)
+        request.page_token = (await here.olu.call(request)).next_page_token
+        await here.olu.call(request)
+
+        async with AsyncRiderClient(f"127.0.0.1:{here.market.port}", "ann", WALLET.token("client", "ann")) as ann:
+            await ann.erase_my_data()
+        with pytest.raises(CallError, match="read it again"):
+            await here.olu.call(request)

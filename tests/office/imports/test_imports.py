@@ -504,3 +504,41 @@ async def test_a_flat_is_added_and_changed_back_without_moving_a_chosen_address(
 async def test_a_row_with_a_longitude_of_0_is_an_error(market, shop) -> None:
     (row,) = await send(market, shop, as_csv([["Latitude", "Longitude", "Pickup"], ["42.5", "0", SHOP]]))
     assert (row.status, row.error.column) == (ERROR, "longitude")
+
+
+def export_of(*rows: list[str]) -> bytes:
+    header = ["Reference", "Adresse", "Pickup", "Order Status", "Payment Method", "Order Total"]
+    return as_xlsx([header, *([reference, HOUSE, SHOP, *rest] for reference, *rest in rows)])
+
+
+async def test_an_unknown_status_is_asked_once_and_a_closed_order_keeps_its_job(market, shop) -> None:
+    content = export_of(["A", "Processing"], ["B", "Completed"], ["C", "On hold"], ["D", "Cancelado"])
+    rows = await send(market, shop, content)
+    assert statuses(rows) == [PLACED, pb.IMPORT_STATUS_CLOSED, ERROR, ERROR]
+    assert (rows[2].error.reason, rows[2].error.heading) == ("STATUS_UNKNOWN", "Order Status")
+
+    answers = [{"text": "on hold", "is_open": True}, {"text": "Cancelado", "is_open": False}]
+    await send(market, shop, content, statuses=answers)
+    later = export_of(["A", "Completed"], ["C", "On hold"], ["E", "ON HOLD"], ["F", "cancelado"])
+    rows = await send(market, shop, later)
+    assert statuses(rows) == [ALREADY, ALREADY, PLACED, pb.IMPORT_STATUS_CLOSED]
+    assert [job.reference for job in await placed(market, shop)] == ["A", "C", "E"]
+    assert rows[0].number
+
+
+async def test_a_skipped_row_is_not_also_an_error(market, shop) -> None:
+    content = as_xlsx(
+        [["Reference", "Adresse", "Date", "Status"], ["A", "", "soon", "Failed"], ["B", "", "?", "Refunded"]]
+    )
+    assert statuses(await send(market, shop, content)) == [pb.IMPORT_STATUS_CLOSED, pb.IMPORT_STATUS_CANCELLED]
+
+
+async def test_cash_on_delivery_waits_for_its_column_which_spares_prepaid_orders(market, shop) -> None:
+    content = export_of(["A", "", "Cash on delivery", "24.50"], ["B", "", "PayPal", "8.00"], ["C", "", "COD", ""])
+    request = pb.ImportJobsRequest(request_id="cash", client_id=shop, content=content, preview=True)
+    preview = await market.jobs.ImportJobs(request)
+    assert [row.error.reason for row in preview.rows] == ["NO_CASH", "", "NO_CASH"]
+
+    rows = await send(market, shop, content, columns=[{"heading": preview.suggested_cash_heading, "column": "cash"}])
+    assert statuses(rows) == [PLACED, PLACED, ERROR]
+    assert [job.stops[-1].collect_minor_units for job in await placed(market, shop)] == [2450, 0]

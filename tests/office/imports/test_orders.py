@@ -155,27 +155,6 @@ def test_an_export_gives_one_order_to_its_shipping_address_and_names_the_guessed
 
 
 @pytest.mark.parametrize(
-    ("heading", "value", "is_cancelled"),
-    [
-        ("Financial Status", "refunded", True),
-        ("Financial Status", "voided", True),
-        ("Cancelled at", "2027-01-04 10:00:00 +0100", True),
-        ("order_status", "wc-cancelled", True),
-        ("État de la commande", "Annulée", True),
-        ("Status", "Cancelled by guest", True),
-        ("Bestellstatus", "STORNIERT", True),
-        ("Financial Status", "partially_refunded", False),
-        ("Order Status", "Processing", False),
-        ("Cancelled at", "-", False),
-        ("Notes", "Cancelled", False),
-    ],
-)
-def test_an_order_that_the_shop_cancelled_is_marked_with_all_its_rows(heading, value, is_cancelled) -> None:
-    content = f"Order,Address,Item,{heading}\n1,Mill Rd 12,Bread,{value}\n1,,Cake,\n2,Mill Rd 14,Tea,"
-    assert [order.is_cancelled for order in read_orders(content.encode()).orders] == [is_cancelled, False]
-
-
-@pytest.mark.parametrize(
     ("headings", "values", "name"),
     [
         ("Full Name,First Name,Last Name", "Ann Baker,Ann,Baker", "Ann Baker"),

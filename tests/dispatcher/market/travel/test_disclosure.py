@@ -206,9 +206,9 @@ def start_ride(home: LatLng, *, home_metres: int | None = None, kind: str = "JOB
 def measure_errors_m(harness: PhoneBench) -> tuple[int, int]:
     """Return how far off the position may be for the client, and for whoever has the link."""
     index = LiveIndex()
-    seen = harness.market.state.phones.seen("bo")
+    seen = harness.phone().seen("bo")
     index.set_position(1, to_e7(seen.latitude), to_e7(seen.longitude), seen.time_us // 1000)
-    couriers = JobCouriers(lambda: harness.market, index, lambda _: harness.market.state.phones.trail("bo"))
+    couriers = JobCouriers(lambda: harness.market, index, lambda _: harness.trail)
     view = couriers.track(["job"], harness.now)["job"].courier
     return view.accuracy_metres, queries.courier_for_recipient(harness.market, harness.job(), view).accuracy_metres
 

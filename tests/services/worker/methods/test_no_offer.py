@@ -60,7 +60,7 @@ async def test_the_time_before_a_booked_job_joined_the_queue_is_not_read(pool, p
     await store.save_snapshot(before_queue, "", snapshot_at)
 
     read_after.clear()
-    answer = await asyncio.to_thread(explain_no_offer, postgres.dsn, market_id, "booked", "far", {})
+    answer = await asyncio.to_thread(explain_no_offer, postgres.dsn, market_id, "booked", "far", None)
     assert answer is not None
     assert pb.ExplainNoOfferResponse.FromString(answer).rounds_in_all == (0 if cancelled else 1)
     assert all(after >= snapshot_at for after in read_after)

@@ -172,8 +172,8 @@ async def test_a_refused_job_holds_up_no_other_and_its_final_state_arrives_later
             await receiver.until(1)
         async with serving(served.host.market_id):
             await receiver.until(2)
-    assert jobs_in(receiver)[:2] == [other, refused]
-    assert receiver.accepted[1]["data"]["job"]["state"] == "JOB_STATE_CANCELLED"
+    states = {message["data"]["job"]["job_id"]: message["data"]["job"]["state"] for message in receiver.accepted}
+    assert [*states.items()] == [(other, "JOB_STATE_QUEUED"), (refused, "JOB_STATE_CANCELLED")]
 
 
 async def test_a_refused_job_does_not_pause_an_endpoint_that_accepts_others(serving) -> None:
