@@ -249,7 +249,7 @@ def test_a_start_by_ubers_timer_gets_twenty_seconds_and_the_law_still_costs_its_
 
 
 def test_a_card_has_its_minimum_and_says_that_it_is_the_law(tmp_path: Path) -> None:
-    sizes = [(1 + index % 37 / 4, 300 + index * 53 % 1500) for index in range(600)]
+    sizes = [(1 + index % 37 / 4, 600 + index * 53 % 1500) for index in range(600)]
     sizes += [(0.3 + index / 100, 100 + index) for index in range(15)]
     rows = [
         build_trip(miles, seconds, max(round(1.314 * miles + 0.564 * seconds / 60, 2), 4)) for miles, seconds in sizes
