@@ -87,7 +87,7 @@ class SlowWorker:
 
     async def stream(self, _call: Call[Any]) -> AsyncGenerator[bytes]:
         await self.welcome()
-        yield b"state"
+        yield pb.WatchJobResponse().SerializeToString()
         await self.lost.wait()
         raise NotServed("paris")
 
