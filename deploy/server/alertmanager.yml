@@ -15,7 +15,9 @@ route:
   group_interval: 5m
   repeat_interval: 12h
   routes:
-    - matchers: ['alertname="Watchdog"']
+    # Give each server a route and a switch of its own, or one that is alive would hide one that is not. `page`
+    # is the server's public_url. The Watchdog of a server without a route goes to the operators.
+    - matchers: ['alertname="Watchdog"', 'page="https://dispatch.example.com"']
       receiver: dead-mans-switch
       group_wait: 0s
       group_interval: 1m

@@ -23,15 +23,16 @@ def counts_once_confirmed(rating: pb.Rating) -> bool:
 
 
 def is_hidden_report(review: pb.Review) -> bool:
-    """Return whether a review is of a report that is pending or was dismissed."""
-    is_confirmed = review.outcome == pb.REVIEW_OUTCOME_UPHELD
-    return review.kind == pb.REVIEW_KIND_RATING and is_report(review.rating) and not is_confirmed
+    """Return whether a review is of a report that is pending or was dismissed. A published one hides while pending."""
+    if review.kind != pb.REVIEW_KIND_RATING or review.rating.cause != SAFETY_REPORT:
+        return False
+    return not review.outcome or (is_report(review.rating) and review.outcome != pb.REVIEW_OUTCOME_UPHELD)
 
 
 def redact_reviews(reviews: Iterable[pb.Review], viewer_names: Container[str]) -> Iterator[pb.Review]:
     """Yield the reviews as someone may see them who has, or had before an erasure, one of these IDs."""
     for review in reviews:
-        if review.subject_id not in viewer_names or not is_report(review.rating):
+        if review.subject_id not in viewer_names or not (is_report(review.rating) or is_hidden_report(review)):
             yield review
         elif not is_hidden_report(review):
             redacted = copy_message(review)

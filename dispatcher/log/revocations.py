@@ -48,6 +48,22 @@ async def find_notes(log: LogReader, after: int) -> set[str]:
     return lines
 
 
+async def find_erasure_links(log: LogReader, after: int) -> set[str]:
+    """Return a line for each later erasure that linked a pseudonym to a person's keyed hash.
+
+    An erasure also rewrites earlier events, so without the link, their sanctions would apply to nobody. These lines
+    stay in the database, like the events that they come from.
+    """
+    lines: set[str] = set()
+    while batch := await log.read_batch(after):
+        for body in (body for event in batch for body in (event.person_erased, event.erasure_completed)):
+            if body.person_key:
+                link = pb.PersonErased(pseudonym=body.pseudonym, person_key=body.person_key)
+                lines |= encode_notes([pb.Event(person_erased=link)])
+        after = batch[-1].sequence
+    return lines
+
+
 class NoteFiles:
     """One market's notes in a backup folder."""
 

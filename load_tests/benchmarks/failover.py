@@ -19,6 +19,7 @@ import typer
 
 from load_tests.benchmarks.busy_cluster import MARKETS, BusyCluster, Load, busy_cluster
 from load_tests.benchmarks.harness import Benchmark, Result, describe_losses, missing_for_cluster, print_progress
+from load_tests.load_generator.processes.cluster import keep_logs
 from load_tests.load_generator.processes.partition import interrupt_wires
 from services.cli.failures import USAGE, fail
 from services.cluster import operations
@@ -158,6 +159,8 @@ async def run(
         print_progress("Checking the logs")
         await busy.until_busy()
         counts = await busy.stop_and_check()
+        if describe_losses(counts) or failed_calls:
+            keep_logs(busy.cluster)
 
     durations_ms = [seconds * 1000 for seconds in durations_s]
     return counts | {

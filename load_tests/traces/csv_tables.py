@@ -9,7 +9,7 @@ import weakref
 import zlib
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from functools import lru_cache
+from functools import cache, lru_cache
 from itertools import islice
 from pathlib import Path
 from time import perf_counter, sleep
@@ -38,6 +38,7 @@ BLOCK_BYTES = 1 << 22
 MAX_RELEASE_S = 1.0
 GZIP_MAGIC = b"\x1f\x8b"
 READ_ERRORS = (OSError, EOFError, zlib.error)
+CUT_OFF = "the file ends in the middle of this row, so it is incomplete: download it again, or delete the row"
 UNCLOSED_QUOTE = 'has a quote (") that is not closed, so the following rows would be lost; remove it or close it'
 
 
@@ -120,8 +121,8 @@ def read_csv_batches(
         encoding: The file's encoding, which is detected by default.
 
     Raises:
-        TraceError: The file cannot be read, it has an unclosed quote, or a row has the wrong number of columns and no
-            ``tally`` was given.
+        TraceError: The file cannot be read, it has an unclosed quote, it ends in mid-row, or a row has the wrong number
+            of columns and no ``tally`` was given.
     """
     encoding = encoding or find_encoding(path)
     header, rows = _read_head(path, encoding)
@@ -142,12 +143,21 @@ def read_csv_batches(
     row_errors: list[str] = []
     last_value = ""
 
+    @cache
+    def read_tail() -> str:
+        with _open(path) as file:
+            file.seek(max(file.seek(0, io.SEEK_END) - MAX_HEADER_LENGTH, 0))
+            return file.read().replace(b"\0", b"").decode("ascii", "ignore")  # UTF-16 adds null bytes
+
     def drop_or_refuse(row: pa_csv.InvalidRow) -> str:
         number = row.number - header.end
         if not row.text.replace(separator, "").strip():
             return "skip"
         if "\n" in row.text.strip():
             row_errors.append(f"row {number}: {UNCLOSED_QUOTE}")
+            return "error"
+        if row.actual_columns < row.expected_columns and read_tail().endswith(f"\n{_keep_ascii(row.text)}"):
+            row_errors.append(f"row {number}: {CUT_OFF}")
             return "error"
         if tally is None:
             row_errors.append(f"row {number}: has {row.actual_columns} columns, the header has {row.expected_columns}")
@@ -187,7 +197,7 @@ def read_csv_batches(
             report(None)
             yield _drop_empty_rows(pa.table(list(map(_trim_cells, batch.columns)), names=names))
 
-        if "\n" in last_value.strip() and not _ends_with_quote(path):
+        if "\n" in last_value.strip() and not read_tail().rstrip().endswith('"'):
             raise TraceError(f"{path}, row {rows_read}: {UNCLOSED_QUOTE}")
     except UnicodeError as error:
         raise TraceError(f"{path}: is not all in the encoding {encoding}: save it as UTF-8") from error
@@ -202,10 +212,8 @@ def read_csv_batches(
         _wait_for_release(callback_ref)
 
 
-def _ends_with_quote(path: Path) -> bool:
-    with _open(path) as file:
-        file.seek(max(file.seek(0, io.SEEK_END) - MAX_HEADER_LENGTH, 0))
-        return file.read().rstrip(b"\r\n\0 ").endswith(b'"')  # UTF-16 adds null bytes.
+def _keep_ascii(text: str) -> str:
+    return text.encode("ascii", "ignore").decode()
 
 
 def _wait_for_release(callback_ref: Callable[[], object]) -> None:

@@ -290,8 +290,12 @@ def _print_row_notes(row: pb.ImportedRow, zone: tzinfo) -> None:
     """Print how a row differs from the existing job, and any addresses that the geocoder did not match exactly."""
     if row.status == pb.IMPORT_STATUS_CANCELLED and row.job_state == lifecycle.PICKED_UP:
         typer.echo(f"Row {row.row}: job #{row.number} has already been picked up.")
-    elif row.status == pb.IMPORT_STATUS_CANCELLED and row.job_id and row.job_state not in lifecycle.TERMINAL:
-        typer.echo(f"Row {row.row}: job #{row.number} is still booked. To cancel it, run: gig job cancel {row.number}")
+    elif row.status_text and row.job_id and row.job_state not in (*lifecycle.TERMINAL, lifecycle.PICKED_UP):
+        command = f"gig job cancel {row.number} --fault client --reason TEXT --operator ID"
+        typer.echo(
+            f'Row {row.row}: job #{row.number} is still booked, but the file says "{row.status_text}". '
+            f"To cancel it, run: {command}"
+        )
 
     for difference in row.differences:
         old = _format_value(difference.field, difference.old, row.fare.currency_code, zone)

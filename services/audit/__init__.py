@@ -7,23 +7,27 @@ up with their ``rate_cards`` and ``laws``. ``pay`` and ``dispatch`` test the off
 """
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import UTC, datetime
 from zoneinfo import ZoneInfo
 
 import polars as pl
 
+from services.audit import outliers
 from services.audit.attributes import HISTORY
 from services.audit.description import Describer
 from services.audit.dispatch import audit_dispatch
 from services.audit.laws import Law
-from services.audit.observations import Observations, share_columns
+from services.audit.observations import Observations, format_amount, share_columns
 from services.audit.pay import audit_pay
 from services.audit.repeats import RepeatCheck
 from services.audit.results import Audit
 from services.audit.totals import Accountant
+from services.audit.trips import AMOUNTS, split_impossible_amounts
 
 # The family-wise error rate: the probability that any of an audit's confidence intervals misses the true effect.
 FAMILY_ERROR = 0.05
+MAX_NAMED_AMOUNTS = 10
 
 
 def run_audit(
@@ -50,13 +54,18 @@ def run_audit(
     rows = len(offers)
     times: list[datetime] = list(filter(None, offers.select(pl.min("make_time"), end=pl.max("make_time")).row(0)))
     notes: list[str] = []
+    impossible_trips: list[pl.DataFrame] = []
     for source in observations.trips:
-        for trips, left_out in source.read():
+        for batch, left_out in source.read():
+            trips, impossible = split_impossible_amounts(batch)
+            if len(impossible):
+                impossible_trips.append(impossible)
+                accountant.add_to_sums_only(impossible, source)
             describer.add(trips)
             accountant.add_trips(trips, source)
             accountant.add_left_out(left_out)
             if len(observations.trips) > 1:
-                repeats.add(trips)
+                repeats.add(batch)
             if not source.has_offers:
                 rows += len(trips)
                 span = filter(None, trips.select(pl.min("time"), end=pl.max("time")).row(0))
@@ -74,9 +83,14 @@ def run_audit(
     pay_findings, pay_controls, courier_pay = audit_pay(observations, pay_names, tail)
     dispatch_findings, dispatch_controls = audit_dispatch(observations, dispatch_names, tail)
 
+    description = describer.finish(observations.currency, observations.take_rate, len(observations.trips) > 1)
+    if impossible_trips:
+        warning = _name_impossible_amounts(pl.concat(impossible_trips), observations.currency)
+        description = replace(description, warnings=[warning, *description.warnings])
+
     return Audit(
         **vars(accountant.finish()),
-        description=describer.finish(observations.currency, observations.take_rate, len(observations.trips) > 1),
+        description=description,
         findings=pay_findings | dispatch_findings,
         courier_pay=courier_pay,
         controls={"pay": pay_controls, "offers": dispatch_controls},
@@ -86,4 +100,19 @@ def run_audit(
         start=min(times, default=None),
         end=max(times, default=None),
         is_simulated=observations.is_simulated,
+    )
+
+
+def _name_impossible_amounts(trips: pl.DataFrame, currency: str) -> str:
+    amounts = trips.unpivot(AMOUNTS, index=["company", "time"]).drop_nulls("value")
+    largest = amounts.sort(pl.col("value").abs(), descending=True).head(MAX_NAMED_AMOUNTS)
+    names = [
+        " ".join(filter(None, (company, name, format_amount(amount, currency), time and f"at {time:%Y-%m-%d %X}")))
+        for company, time, name, amount in largest.iter_rows()
+    ]
+    if more := len(amounts) - len(names):
+        names.append(f"and {more:,} more")
+    return (
+        f"These amounts are {outliers.REASON}: {'; '.join(names)}. They are in the sums of fares, pay and tips, but in"
+        " no other figure."
     )

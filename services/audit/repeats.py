@@ -1,19 +1,19 @@
 """Recognise the same trips in two sources, such as a file and its copy, or a month as both CSV and Parquet."""
 
 from collections import Counter, defaultdict
-from datetime import date
+from datetime import date, time
 
 import polars as pl
 
 from services.audit.observations import AuditError
-from services.audit.trips import DAY, FARE, PAY, TIME
+from services.audit.trips import DAY, FARE, METRES, PAY, TIME
 
 # With fewer distinct trips in common, two couriers' records could be the same by chance.
 MIN_DISTINCT_TRIPS = 10
 # A time to the second makes that much less likely, so such a trip counts for this many.
 EXACT_TIME_WEIGHT = 4
-# The hash has 32 bits, so that its sums cannot overflow.
-TRIP_HASH = pl.struct(TIME, PAY, FARE).hash() // 2**32
+# The hash has 32 bits, so that its sums cannot overflow. Distances tell trips apart that have only a date.
+TRIP_HASH = pl.struct(TIME, PAY, FARE, pl.when(TIME.dt.time() == time()).then(METRES.round())).hash() // 2**32
 
 
 class RepeatCheck:

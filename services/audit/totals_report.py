@@ -77,7 +77,9 @@ def _describe_pay(totals: Totals, currency: str) -> str:
     if totals.take_rate is not None:
         sentences.append(f"The take rate on trips is {totals.take_rate:.1%}.")
     if totals.pay_per_hour is not None:
-        sentences.append(f"An hour on trips paid {format_amount(totals.pay_per_hour, currency)}.")
+        sentences.append(
+            f"An hour on trips paid {format_amount(totals.pay_per_hour, currency)}, before waiting and costs."
+        )
     return " ".join(sentences)
 
 
@@ -93,9 +95,10 @@ def _describe_trend(months: Sequence[Totals], currency: str) -> Iterator[str]:
         changes.append(f"the take rate went from {first.take_rate:.1%} to {last.take_rate:.1%}")
     if first.pay_per_hour is not None and last.pay_per_hour is not None:
         before, after = (format_amount(pay, currency) for pay in (first.pay_per_hour, last.pay_per_hour))
-        changes.append(f"pay per hour went from {before} to {after}")
+        changes.append(f"pay per hour on trips went from {before} to {after}")
     if changes:
-        yield f"From {first.month} to {last.month}, {' and '.join(changes)}."
+        ends = (f"{month.month} ({month.trips:,} trips)" for month in (first, last))
+        yield f"From {' to '.join(ends)}, {' and '.join(changes)}. To compare similar trips, see the pay index."
 
 
 def _describe_cards(company: Totals, groups: Sequence[GroupTotals]) -> str:
@@ -113,13 +116,15 @@ def _describe_cards(company: Totals, groups: Sequence[GroupTotals]) -> str:
         return ""
 
     (first_day, first), (last_day, last) = by_period[0], by_period[-1]
-    usual = f"is {last}" if first == last else f"was {first} from {first_day}, and {last} from {last_day}"
+    usual = f"is {last}" if first == last else f"was {first} on {first_day}, and {last} on {last_day}"
     return f"{company.share_on_cards:.0%} of trips follow a rate card. The most common {usual}."
 
 
 def _name_card(card: RateCard) -> str:
     laws = " and ".join(card.legal_minimum_of)
-    return f"{card.text} (exactly the legal minimum rates of {laws})" if laws else card.text
+    return (
+        f"{card.text} (the rates for distance and time are exactly the legal minimum of {laws})" if laws else card.text
+    )
 
 
 def _describe_law(company: Totals, groups: Sequence[GroupTotals], name: str, currency: str) -> str:

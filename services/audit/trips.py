@@ -8,6 +8,8 @@ from typing import Literal, NamedTuple
 import numpy as np
 import polars as pl
 
+from services.audit.outliers import find_impossible_amounts
+
 # Trips that are paid by different rules. A trip belongs to the first group that applies.
 SHARED = "shared"
 FROM_OUTSIDE = "from outside"
@@ -38,6 +40,7 @@ TRIPS = pl.Schema(
         "doubtful_seconds": pl.Float64(),
     }
 )
+AMOUNTS = ("fare", "pay", "tip")
 PAY = pl.col("pay")
 FARE = pl.col("fare")
 TIP = pl.col("tip")
@@ -133,6 +136,18 @@ def _merge_small_batches(batches: Iterable[pl.DataFrame]) -> Iterator[pl.DataFra
 
     if waiting:
         yield pl.concat(waiting, how="diagonal_relaxed", rechunk=True)
+
+
+def split_impossible_amounts(trips: pl.DataFrame) -> tuple[pl.DataFrame, pl.DataFrame]:
+    """Return the trips without their impossible amounts, and the trips that had one, with only those amounts."""
+    seconds = trips["seconds"].to_numpy()
+    masks = {name: find_impossible_amounts(trips[name].to_numpy(), seconds) for name in AMOUNTS}
+    rows = np.flatnonzero(np.any(list(masks.values()), axis=0))
+    if not rows.size:
+        return trips, trips.clear()
+
+    possible = trips.with_columns(pl.when(pl.Series(~mask)).then(name) for name, mask in masks.items())
+    return possible, trips[rows].with_columns(pl.when(pl.Series(mask[rows])).then(name) for name, mask in masks.items())
 
 
 def mark_overlaps(trips: pl.DataFrame) -> pl.DataFrame:

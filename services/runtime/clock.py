@@ -3,6 +3,7 @@
 import logging
 import mmap
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 from dispatcher.core.formatting import format_duration
@@ -12,6 +13,9 @@ log = logging.getLogger(__name__)
 
 # Skew above this threshold is reported. The ClockSkewed alert uses the same threshold.
 MAX_SKEW_US = 60 * SECOND
+# How fast a clock runs while it waits for the system clock, and the lead at which it stops waiting.
+SLOW_PACE = 0.5
+IN_SYNC_US = 5 * SECOND
 
 
 class MarketClock:
@@ -32,10 +36,18 @@ class MarketClock:
         """Reset the clock to the wall clock, for use after waiting to acquire the market."""
         self._base_us = time.time_ns() // 1000
         self._started = time.monotonic()
+        self._pace = 1.0
 
     def now(self) -> int:
         """Return the market time in microseconds since the Unix epoch."""
-        return self._base_us + int((time.monotonic() - self._started) * self.speed * SECOND)
+        return self._base_us + int((time.monotonic() - self._started) * self.speed * self._pace * SECOND)
+
+    def adjust_pace(self, is_idle: Callable[[], bool]) -> None:
+        """Run slower while the clock is ahead and nobody's time is being paid. Call this whenever that may change."""
+        is_ahead = self.skew_us() > (MAX_SKEW_US if self._pace == 1 else IN_SYNC_US)
+        pace = SLOW_PACE if is_ahead and is_idle() else 1.0
+        if pace != self._pace:
+            self._base_us, self._started, self._pace = self.now(), time.monotonic(), pace
 
     def not_before(self, time_us: int) -> None:
         """Advance the clock to ``time_us``, the time of the log's last event, if the machine's clock is behind it."""
@@ -55,10 +67,7 @@ class MarketClock:
         return self.now() - round((time.time_ns() // 1000 - wall_us) * self.speed)
 
     def skew_us(self) -> int:
-        """Return market time minus system time, or 0 for a clock that does not run in real time.
-
-        Skew is reported but never corrected, because adjusting a running market's clock would change paid time.
-        """
+        """Return market time minus system time, or 0 for a clock that does not run in real time."""
         if not self._runs_in_real_time():
             return 0
         return self.now() - time.time_ns() // 1000
@@ -87,7 +96,10 @@ def describe_skew(skew_us: int) -> str:
     direction = "ahead of" if skew_us > 0 else "behind"
     remedy = "restart the server"
     if skew_us > 0:
-        remedy = f"stop the server for {amount} in total (in one outage or several), or restore a backup"
+        remedy = (
+            "it runs at half speed while no courier is online. To correct it sooner, stop the server for that long, or "
+            "restore a backup"
+        )
     return (
         f"The market's clock is {amount} {direction} the system clock. If the system clock is wrong, correct it. "
         f"Otherwise bookings and deadlines are off by that much: {remedy}. "

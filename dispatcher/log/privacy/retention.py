@@ -1,14 +1,16 @@
 """Enforce data retention by coarsening, and later removing, old positions in the event log and its projections.
 
 Each stage moves through the log once and skips the jobs that are under review. It returns to them after their reviews
-have closed.
+have closed. It likewise skips a series' record until it reaches the next one, which can be a year later.
 """
 
+import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 import asyncpg
 
+from dispatcher.core.events import event_body
 from dispatcher.core.times import duration_us, timestamp_us
 from dispatcher.explain.timeline.subjects import get_history_job_ids
 from dispatcher.log import proof_files
@@ -41,6 +43,9 @@ COARSE = "coarse"
 EXPIRED = "expired"
 # Appended to a stage's name to store the sequence number of the last closed review that the stage has returned to.
 REVIEWED = " reviewed"
+# Appended to a stage's name to store the series records that the stage has skipped, as JSON.
+SERIES = " series"
+SERIES_EVENTS = ("series_created", "series_changed", "series_continued", "series_ended")
 # (sequence number, original serialised event, parsed event)
 EventRow = tuple[int, bytes, pb.Event]
 
@@ -172,12 +177,13 @@ async def _rewrite_batch(pool: asyncpg.Pool, market_id: str, stage: Stage) -> in
         earlier_rows = [await _read_event(connection, market_id, sequence) for sequence in positions.exact_events()]
         rewriter = PositionRewriter(stage.rounding, positions, stage.numbers)
         rewriter.resume({sequence: event for sequence, _, event in earlier_rows})
-        for _, _, event in rows:
-            rewriter.rewrite(event, keeps_places=_concerns_any(event, kept_ids))
+        series_in_use, replaced_rows = await _follow_series(connection, market_id, stage, rows)
+        for sequence, _, event in rows:
+            rewriter.rewrite(event, keeps_places=sequence in series_in_use or _concerns_any(event, kept_ids))
         last_sequence = rows[-1][0]
         later_rows = await _compensate(connection, market_id, rewriter, last_sequence, stage.limit)
 
-        await write_changed(connection, "rewrite_event", market_id, [*earlier_rows, *rows, *later_rows])
+        await write_changed(connection, "rewrite_event", market_id, [*replaced_rows, *earlier_rows, *rows, *later_rows])
         await note_rewriting(connection, market_id, later_rows[-1][0] if later_rows else last_sequence)
         jobs = await connection.fetch(query("jobs_changed"), market_id, after, last_sequence)
         await _rewrite_jobs(connection, market_id, stage.rounding, jobs, kept_ids)
@@ -191,6 +197,35 @@ async def _rewrite_batch(pool: asyncpg.Pool, market_id: str, stage: Stage) -> in
 
         await _drop_derived_data(connection, market_id, last_sequence, kept_ids)
         return len(rows)
+
+
+async def _follow_series(
+    connection: Connection, market_id: str, stage: Stage, rows: list[EventRow]
+) -> tuple[set[int], list[EventRow]]:
+    """Track the latest record of each active series, from which a rebuilt market would place its next job.
+
+    Returns:
+        The sequence numbers of those records, and the records from earlier batches that they replace, rewritten.
+    """
+    stored = await connection.fetchrow(query("retention"), market_id, stage.name + SERIES)
+    before: dict[str, int] = json.loads(stored["places"]) if stored else {}
+    latest = dict(before)
+    for sequence, _, event in rows:
+        if event.WhichOneof("body") in SERIES_EVENTS:
+            series = event_body(event).series
+            latest[series.series_id] = sequence
+            if series.HasField("end_time"):
+                del latest[series.series_id]
+
+    in_use = set(latest.values())
+    replaced = [await _read_event(connection, market_id, sequence) for sequence in set(before.values()) - in_use]
+    for _, _, event in replaced:
+        rewrite_places(event, stage.rounding)
+    if latest != before:
+        await connection.execute(
+            query("set_retention"), market_id, stage.name + SERIES, rows[-1][0], json.dumps(latest).encode()
+        )
+    return in_use, replaced
 
 
 def _concerns_any(event: pb.Event, job_ids: set[str]) -> bool:

@@ -32,7 +32,14 @@ def to_note(secret: bytes, event: pb.Event) -> pb.Event | None:
 
 @decides(commands.RepeatSignOuts)
 def repeat_sign_outs(state: MarketState, request: commands.RepeatSignOuts, context: Context) -> str:
-    """Sign out the devices that the notes or the erasures cover, and reject the JWTs that the notes do."""
+    """Sign out the devices that the notes or the erasures cover, and reject the JWTs that the notes do.
+
+    Also link erased people to their sanctions again, if the log was cut off before their erasure.
+    """
+    for link in (note.person_erased for note in request.notes if note.HasField("person_erased")):
+        if link.pseudonym not in state.standing.former_names.by_key.get(link.person_key, ()):
+            context.add(erasure_completed=pb.ErasureCompleted(pseudonym=link.pseudonym, person_key=link.person_key))
+
     revoked_ids = {note.signed_out.device_id for note in request.notes}
     redeemed_ids = {note.token_renewed.device_id for note in request.notes}
     sign_outs = [note.signed_out for note in request.notes if note.signed_out.person_id]

@@ -253,6 +253,12 @@ def reports_hidden_from(market: Market, person_id: str) -> set[str]:
     return {review.review_id for review in reviews if review.subject_id in names and is_hidden_report(review)}
 
 
+def decisions_hidden_from(market: Market, person_id: str) -> set[str]:
+    """Return the decision IDs of the pending safety reports about a person that were published as ratings."""
+    reviews = market.state.reviews.open
+    return {reviews[review_id].rating.decision_id for review_id in reports_hidden_from(market, person_id)} - {""}
+
+
 def former_names(market: Market, person_id: str) -> list[str]:
     """Return the pseudonyms whose sanctions and blocks apply to a person, newest first."""
     return market.state.standing.former_names.get_pseudonyms(person_id)

@@ -5,6 +5,8 @@ Heartbeats are used to track which worker process serves each market.
 
 import asyncio
 import shutil
+import sys
+import tempfile
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
 from functools import cached_property
@@ -163,9 +165,20 @@ async def running_cluster(nats_servers: int = 1) -> AsyncIterator[LocalCluster]:
         cluster.start_servers()
         yield cluster
         await cluster.stop()
+    except Exception:
+        keep_logs(cluster)
+        raise
     finally:
         cluster.kill()
         shutil.rmtree(folder, ignore_errors=True)
+
+
+def keep_logs(cluster: LocalCluster) -> None:
+    """Copy the processes' logs to a folder that outlives the cluster, and say where it is."""
+    kept = Path(tempfile.mkdtemp(prefix="gig-cluster-logs-"))
+    for log in cluster.folder.rglob("*.log"):
+        shutil.copyfile(log, kept / "-".join(log.relative_to(cluster.folder).parts))
+    print(f"The cluster's logs are in {kept}", file=sys.stderr)
 
 
 # --- Heartbeats

@@ -4,15 +4,14 @@ import asyncio
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Iterable
-from contextlib import suppress
 from urllib.parse import urlencode
 
 import segno
 from cachetools import LRUCache
-from google.rpc.code_pb2 import UNAUTHENTICATED
+from google.rpc.code_pb2 import DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED, UNAUTHENTICATED, UNAVAILABLE
 from google.rpc.error_details_pb2 import ErrorInfo
 
-from dispatcher.core.errors import DispatchError, MarketUnavailable, Unauthenticated
+from dispatcher.core.errors import DispatchError, Exhausted, MarketUnavailable, Unauthenticated
 from dispatcher.core.ids import parse_link_job_id, parse_market_id
 from dispatcher.core.roles import Role
 from dispatcher.market.people.devices import build_invalid_code_error, build_signed_out_error
@@ -26,6 +25,7 @@ from services.calls.errors import FailedCall
 Ask = Callable[[str, pb.SessionRequest, Caller], Awaitable[pb.SessionResponse]]
 # How long a market's sign-out status or key is considered fresh, in wall-clock seconds.
 FRESH_S = 2.0
+SIGN_OUT_RETRY_S = 0.5
 MAX_CACHED = 100_000
 # An invitation without a privileged role links to the page for its first matching role in this list.
 FIRST_PAGES = {Role.COURIER: "courier", Role.CLIENT: "orders", Role.REPRESENTATIVE: "measures"}
@@ -56,6 +56,7 @@ class Devices:
         self._key_asked_s: dict[str, float] = {}
         # (market, caller) -> (whether the caller is signed out, time of the last check)
         self._sign_out_checks: LRUCache[tuple[str, Caller], tuple[bool, float]] = LRUCache(MAX_CACHED)
+        self._sign_out_retries: dict[tuple[str, Caller], asyncio.Task[None]] = {}
 
     async def verify_token(self, token: str) -> Caller:
         """Verify a device token and return its caller. Raises Unauthenticated, Exhausted or MarketUnavailable."""
@@ -121,7 +122,7 @@ class Devices:
 
             self._sign_out_checks[key] = is_signed_out, now_s
 
-        if is_signed_out:
+        if is_signed_out or key in self._sign_out_retries:
             raise build_signed_out_error()
 
     async def check_everywhere(self, caller: Caller) -> None:
@@ -131,14 +132,39 @@ class Devices:
             await self.check(market_id, caller)
 
     async def sign_out(self, caller: Caller) -> None:
-        """Sign the caller's device out of all their markets concurrently, so one outage does not delay the rest."""
+        """Sign the caller's device out of all their markets concurrently, so one outage does not delay the rest.
+
+        A market that is unavailable is told when it returns, provided that this process is still running.
+        """
 
         async def leave(market_id: str) -> None:
-            with suppress(DispatchError, FailedCall):
-                await self._ask(market_id, pb.SessionRequest(sign_out=True), caller)
-            self._sign_out_checks.pop((market_id, caller), None)
+            key = market_id, caller
+            if not await self._try_sign_out(*key) and key not in self._sign_out_retries:
+                self._sign_out_retries[key] = asyncio.create_task(retry(market_id))
+
+        async def retry(market_id: str) -> None:
+            try:
+                while not await self._try_sign_out(market_id, caller):
+                    await asyncio.sleep(SIGN_OUT_RETRY_S)
+            finally:
+                del self._sign_out_retries[market_id, caller]
 
         await asyncio.gather(*map(leave, self._list_markets(caller)))
+
+    async def _try_sign_out(self, market_id: str, caller: Caller) -> bool:
+        """Send a sign-out to a market. Return False if it must be sent again."""
+        try:
+            await self._ask(market_id, pb.SessionRequest(sign_out=True), caller)
+        except MarketUnavailable, Exhausted:
+            return False
+        except FailedCall as error:
+            if error.status.code in (UNAVAILABLE, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED):
+                return False
+        except DispatchError, KeyError:
+            pass  # the device is already signed out, or the market is gone
+
+        self._sign_out_checks.pop((market_id, caller), None)
+        return True
 
     async def _ask(self, market_id: str, request: pb.SessionRequest, caller: Caller) -> pb.SessionResponse:
         """Send a request to a market, converting a remote worker's UNAUTHENTICATED status back to an exception."""

@@ -117,6 +117,7 @@ async def _build_archive(
             is_hidden_report(review) and review.HasField("decide_time") for review in reviews
         )
 
+        hidden_ids = queries.decisions_hidden_from(runtime.market, person_id)
         files = {
             "profile.jsonl": _yield_once(profile),
             "locations.jsonl": _read_lines(locations),
@@ -141,6 +142,8 @@ async def _build_archive(
             for name, rows in files.items():
                 with archive.open(name, "w") as entry:
                     async for row in take_turns(rows):
+                        if row.get("decision_id") in hidden_ids:
+                            continue
                         visible_row = row if is_courier else _without_sequences(row)
                         entry.write((json.dumps(visible_row, ensure_ascii=False) + "\n").encode())
 

@@ -7,7 +7,8 @@ import pytest
 
 from dispatcher.core.commands import Command, ContestDecision
 from dispatcher.core.events import get_event_job_ids
-from dispatcher.core.times import DAY_US, SECOND
+from dispatcher.core.messages import find_messages
+from dispatcher.core.times import DAY_US, SECOND, timestamp
 from dispatcher.log import lookups, proof_files, reviewed_jobs
 from dispatcher.log.privacy import retention
 from dispatcher.log.projections import Projections, Rows
@@ -16,7 +17,7 @@ from dispatcher.market import queries
 from gig.v1 import pb
 from services.worker.recovery.restoring import restore
 from tests.dispatcher.market.reviews.helpers import decide, strict
-from tests.support.kit import START, MarketHarness
+from tests.support.kit import START, MarketHarness, spec
 
 COARSEN = pb.PrivacyPolicy(coarsen_after={"seconds": 3600}, coarse_decimals=1)
 EXPIRE = pb.PrivacyPolicy(expire_after={"seconds": 3600})
@@ -121,3 +122,23 @@ async def test_a_review_counts_before_it_has_been_projected(pool, monkeypatch) -
     await stored.retain(BOTH)
     assert await stored.read("disputed") == before
     assert await proof_files.load(pool, stored.store.market_id, "disputed", "hash")
+
+
+@pytest.mark.parametrize("privacy", [COARSEN, EXPIRE, BOTH])
+async def test_a_rare_series_keeps_its_places_until_a_later_record_replaces_them(pool, privacy) -> None:
+    stored = Stored(pool)
+    yearly = {"spec": spec(pickup_after=timestamp(START + 300 * DAY_US)), "recurrence": {"rule": "FREQ=YEARLY"}}
+    stored.harness.do(Command(pb.CreateSeriesRequest(client_id="ann", **yearly), item_id="check-up"))
+    created = stored.harness.log[-1]
+    await stored.open()
+
+    await stored.retain(privacy)
+    assert await stored.store.event(created.sequence) == created
+
+    stored.harness.do(Command(pb.EndSeriesRequest(client_id="ann", series_id="check-up")))
+    await stored.append()
+    await stored.retain(privacy)
+    events = [event async for event in stored.store.read() if event.sequence >= created.sequence]
+    exact = list(find_messages(created, pb.Position))
+    assert exact
+    assert [position for event in events for position in find_messages(event, pb.Position) if position in exact] == []

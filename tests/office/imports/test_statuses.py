@@ -1,11 +1,13 @@
 """Only an order that is known to be open is placed, and one that is paid at the door is never placed without cash."""
 
+from zoneinfo import ZoneInfo
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from office.imports.headings import Naming
-from office.imports.orders import read_orders
+from office.imports.orders import ParseContext, compute_identities, read_orders
 from office.imports.statuses import Verdict, is_paid_at_door, judge_order
 
 CASES = [
@@ -17,6 +19,21 @@ CASES = [
     ("Status", "Cancelled by guest", "CANCELLED"),
     ("Status", "Order cancelled", "CANCELLED"),
     ("Bestellstatus", "STORNIERT", "CANCELLED"),
+    ("Order state", "cancelled", "CANCELLED"),
+    ("State", "cancelled", "CANCELLED"),
+    ("Statut commande client", "Annulée", "CANCELLED"),
+    ("Cancelled", "yes", "CANCELLED"),
+    ("Storniert am", "04.01.27", "CANCELLED"),
+    ("Payment status", "Fully refunded", "CANCELLED"),
+    ("Statut du paiement", "Paiement annulé", "CANCELLED"),
+    ("Financial Status", "expired", "CLOSED"),
+    ("Shipping Method", "Pickup (Main Street)", "CLOSED"),
+    ("Transporteur", "Retrait en boutique", "CLOSED"),
+    ("Shipping Method", "Pickup and delivery", "OPEN"),
+    ("State", "NY", "OPEN"),
+    ("État/Province", "NY", "OPEN"),
+    ("Packing status", "Done", "OPEN"),
+    ("Cancelled", "0", "OPEN"),
     ("Fulfillment Status", "fulfilled", "CLOSED"),
     ("Order Status", "Completed", "CLOSED"),
     ("Statut", "Échouée", "CLOSED"),
@@ -65,6 +82,12 @@ def test_an_answer_overrides_the_words_but_not_a_refund() -> None:
         ("Paiement à la livraison", "", "Total", "9"),
         ("Per Nachnahme", "", "Total", "9"),
         ("Cash on Delivery (COD)", "paid", "Total", None),
+        ("C.O.D.", "", "Total", "9"),
+        ("Pay at door", "not paid", "Total", "9"),
+        ("Cash", "Paid in full", "Total", None),
+        ("Espèces", "Réglé", "Montant", None),
+        ("bar bezahlt", "", "Betrag", None),
+        ("", "paid", "Total", None),
         ("Credit card", "", "Total", None),
         ("Cash App Pay", "", "Total", None),
         ("Credit card", "", "Bottle deposit", "9"),
@@ -75,6 +98,22 @@ def test_a_total_is_collected_only_from_those_who_pay_at_the_door(method, status
     [order] = read_orders(content.encode(), Naming(((heading, "cash"),))).orders
     assert order.cells.get("cash") == cash
     assert is_paid_at_door(order.remarks) == (cash is not None and heading == "Total")
+
+
+@pytest.mark.parametrize(("method", "status"), [("custom", "pending"), ("Cash", "partially_paid")])
+def test_a_total_that_may_have_been_paid_is_an_error(method: str, status: str) -> None:
+    content = f"Address,Payment Method,Financial Status,Total\nMill Rd 12,{method},{status},9"
+    [order] = read_orders(content.encode(), Naming((("Total", "cash"),))).orders
+    assert (order.error.field, order.error.reason) == ("cash", "NO_CASH")
+
+
+def test_an_order_without_a_reference_is_the_same_order_once_it_is_paid() -> None:
+    def identify(status: str) -> list:
+        content = f"Address,Payment Method,Payment Status,Total\nMill Rd 12,Cash,{status},9"
+        orders = read_orders(content.encode(), Naming((("Total", "cash"),))).orders
+        return compute_identities(orders, ParseContext(ZoneInfo("UTC"), "USD", 0))
+
+    assert identify("pending") == identify("paid")
 
 
 @given(

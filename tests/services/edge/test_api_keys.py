@@ -17,13 +17,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core.errors import InvalidField, MarketUnavailable
+from dispatcher.core.errors import InvalidField, MarketUnavailable, Unauthenticated
 from dispatcher.core.times import DAY_US, SECOND, timestamp
 from gig.client import AsyncRiderClient, NotAllowed, NotAuthenticated
 from gig.v1 import pb
 from services.calls.bus import MemoryBus
 from services.calls.caller import Caller, bearer
 from services.calls.methods import METHOD_TABLE
+from services.edge.auth import devices
 from services.edge.auth.devices import Devices
 from services.edge.connect.osmand import read
 from services.edge.edge import Edge, load_edge_config
@@ -246,15 +247,25 @@ def test_any_request_is_a_position_or_an_invalid_field(place: Any, taken: Any, n
             read({"lat": "1", "lon": "1", "timestamp": str(taken)}, pb.ReportLocationsRequest, body)
 
 
-async def test_a_market_that_is_away_keeps_no_other_from_signing_a_device_out() -> None:
-    asked = set()
+async def test_a_market_that_is_away_delays_no_other_sign_out_and_is_told_when_it_returns(monkeypatch) -> None:
+    monkeypatch.setattr(devices, "SIGN_OUT_RETRY_S", 0)
+    away = {"lyon"}
+    told = {"lyon": asyncio.Event(), "paris": asyncio.Event()}
 
-    async def ask(market_id: str, *_: Any) -> Any:
-        asked.add(market_id)
-        raise MarketUnavailable("LOADING", "the market is loading")
+    async def ask(market_id: str, request: Any, _caller: Caller) -> Any:
+        if market_id in away:
+            raise MarketUnavailable("LOADING", "the market is loading")
+        if request.sign_out:
+            told[market_id].set()
 
-    await Devices(ask, lambda _name: None, lambda: ["lyon", "paris"]).sign_out(Caller("client", "ann"))
-    assert asked == {"lyon", "paris"}
+    edge, ann = Devices(ask, lambda _name: None, lambda: told), Caller("client", "ann")
+    await edge.sign_out(ann)
+    assert (told["paris"].is_set(), told["lyon"].is_set()) == (True, False)
+    with pytest.raises(Unauthenticated):
+        await edge.check("lyon", ann)
+
+    away.clear()
+    await told["lyon"].wait()
 
 
 async def test_only_a_representative_makes_the_key_of_a_witness_and_it_has_no_other_role(site: Site) -> None:

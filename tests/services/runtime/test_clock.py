@@ -52,3 +52,18 @@ def test_an_accelerated_or_simulated_clock_has_no_skew(tmp_path: Path) -> None:
     for clock in (MarketClock(60), MarketClock(0.5), SharedClock(tmp_path / "clock", 1)):
         clock.not_before(MarketClock().now() + HOUR)
         assert clock.skew_us() == 0
+
+
+def test_a_clock_that_is_ahead_runs_slower_only_while_nobody_is_online(system_us, monkeypatch) -> None:
+    start_us = system_us[0]
+    monkeypatch.setattr(time, "monotonic", lambda: (system_us[0] - start_us) / SECOND)
+    clock = MarketClock()
+    clock.not_before(start_us + 2 * HOUR)
+
+    for hours, is_idle, skew_us in ((3, False, 2 * HOUR), (2, True, HOUR), (8, False, HOUR), (5, True, 0)):
+        for _ in range(hours * 360):
+            clock.adjust_pace(lambda: is_idle)  # noqa: B023
+            before_us = clock.now()
+            system_us[0] += 10 * SECOND
+            assert clock.now() > before_us
+        assert clock.skew_us() == pytest.approx(skew_us, abs=5 * SECOND)

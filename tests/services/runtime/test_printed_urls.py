@@ -53,7 +53,7 @@ def test_no_setting_reveals_the_secrets_of_a_url_in_its_error_or_in_gig_config(u
     accepted = {}
     errors = []
     for name in ClusterSettings.model_fields:
-        if "," in url and name in ("matchers", "web_origins"):  # these split such a URL into names
+        if "," in url and name == "web_origins":  # its error quotes the piece that is not an origin
             continue
         try:
             resolve({name: url}, kind=ClusterSettings)
@@ -70,9 +70,15 @@ def test_no_setting_reveals_the_secrets_of_a_url_in_its_error_or_in_gig_config(u
     shown = json.loads(printed.stdout)
     for name in ("database_url", "router", "roads", "geocoder", "prometheus_url"):
         if f"GIG_{name.upper()}" in accepted:
-            assert shown[name]["value"] == URLS[url]
+            assert shown[name]["value"] == URLS[url].replace("/webhook", "/...")
 
 
 def test_a_keyword_dsn_is_rejected_without_being_shown() -> None:
     printed = CliRunner().invoke(app(), ["config", "--database-url", KEYWORD_DSN])
     assert (printed.exit_code, "sesame" in printed.output) == (2, False)
+
+
+def test_gig_config_hides_the_paths_of_web_services() -> None:
+    settings = {"GIG_GEOCODER": "pelias+https://geo.example/sesame,sesame/v1", "GIG_DATA_DIR": "/srv/market"}
+    shown = json.loads(CliRunner().invoke(app(), ["config", "--json"], env=settings).stdout)
+    assert (shown["geocoder"]["value"], shown["data_dir"]["value"]) == ("pelias+https://geo.example/...", "/srv/market")

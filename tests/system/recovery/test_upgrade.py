@@ -1,7 +1,9 @@
 """Data directories and backups of released versions keep working. An older database is refused, and left as it is."""
 
+import io
 import json
 import shutil
+import zipfile
 from collections.abc import AsyncIterator
 from contextlib import aclosing
 from dataclasses import dataclass
@@ -473,6 +475,22 @@ async def test_safety_reports_keep_their_outcomes_and_the_pending_one_can_be_dec
     assert (claimed.rating.tags, claimed.rating.comment) == (["safety"], "He ran a red light. Très dangereux.")
     assert decided.outcome == pb.REVIEW_OUTCOME_UPHELD
     assert violations(await directory.events()) == []
+
+
+@pytest.mark.parametrize("version", ["0.8.0"])
+async def test_a_pending_safety_report_is_hidden_from_the_accused_and_needs_attention(directory: Directory) -> None:
+    review_id = directory.expected["review_ids"]["pending"]
+    async with directory.server() as server, directory.operator(server) as operator:
+        decision_id = (await read_reviews(operator))[review_id].rating.decision_id
+        items = [item async for item in operator.attention(pb.ATTENTION_KIND_SAFETY_REPORT)]
+        async with directory.courier(server, "bo") as bo:
+            records = [rating async for rating in bo.ratings()] + [decision async for decision in bo.decisions()]
+            archive = zipfile.ZipFile(io.BytesIO(await bo.export_my_data()))
+
+    assert [item.subject for item in items] == [review_id]
+    seen = "".join(map(str, records)) + "".join(archive.read(name).decode() for name in archive.namelist())
+    assert records
+    assert [secret for secret in ("red light", review_id, decision_id) if secret in seen] == []
 
 
 @pytest.mark.parametrize("version", ["0.8.0"])

@@ -11,9 +11,12 @@ from dispatcher.core.redaction import Erased, iter_person_ids
 from dispatcher.log.event_texts import body_to_dict
 from dispatcher.log.privacy.erasure import redact
 from dispatcher.log.privacy.pseudonyms import Pseudonyms
+from dispatcher.log.revocations import decode_notes, find_erasure_links
+from dispatcher.log.store import LogReader
 from dispatcher.market import Market, queries
 from gig.v1 import pb
 from ratings.standing import Level
+from services.worker.recovery.restoring import restore
 from tests.support.kit import MarketHarness, intervention
 from tests.support.logs import violations
 
@@ -75,6 +78,21 @@ def test_a_sanction_outlives_erasures_until_a_human_lifts_it(level, times) -> No
     harness = erased(harness, "eve")
     assert queries.account(harness.market, "eve").level is Level.GOOD
     harness.online("eve")
+
+
+async def test_a_sanction_outlives_a_restore_to_an_event_before_the_erasure(pool) -> None:
+    harness = MarketHarness()
+    judge(harness, "eve", Level.ENDED)
+    until = len(harness.log)
+    log = erased(harness, "eve").log
+    await restore(pool, "erased-then-cut", log)
+    notes = tuple(decode_notes(await find_erasure_links(LogReader(pool, "erased-then-cut"), until)))
+
+    restored = MarketHarness.after(log[:until])
+    repeat = Command(commands.RepeatSignOuts(notes=notes, erased_ids=frozenset(), wall_us=restored.now))
+    restored.do(repeat)
+    assert queries.account(restored.market, "eve").level is Level.ENDED
+    assert restored.do(repeat) == violations(restored.log) == []
 
 
 def test_work_after_an_erasure_does_not_end_the_watch_that_a_human_has_set() -> None:

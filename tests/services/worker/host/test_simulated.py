@@ -6,7 +6,7 @@ import pytest
 
 from dispatcher.core.errors import WrongState
 from dispatcher.market import queries
-from tests.support.hosting import market_host
+from tests.support.hosting import market_host, place
 
 
 async def start(pool, market_id: str, **options: bool) -> bool:
@@ -32,3 +32,16 @@ async def test_no_setting_makes_a_real_market_simulated(pool) -> None:
     assert not await start(pool, "genuine", is_public=True)
     with pytest.raises(WrongState, match="cannot become simulated"):
         await start(pool, "genuine", is_simulated=True)
+
+
+async def test_a_simulated_server_does_not_stop_the_server_of_a_real_market(pool) -> None:
+    serving = market_host(pool, "in-service")
+    await serving.start()
+    other = market_host(pool, "in-service")
+    other.config = replace(other.config, is_simulated=True)
+    with pytest.raises(WrongState, match="cannot become simulated"):
+        await other.start(take_over=True)
+
+    await place(serving, "job")
+    assert serving.accepting
+    await serving.stop()
