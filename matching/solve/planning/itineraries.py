@@ -70,6 +70,8 @@ class Timetable:
     def __init__(self, problem: Problem, pinned: Ints) -> None:
         self.problem = problem
         self.pinned = pinned
+        # A round schedules the same few itineraries many times. Time windows may change in between, but steps do not.
+        self._steps_s: dict[tuple[int, ...], Floats] = {}
         jobs = problem.jobs
         plans = problem.couriers.plans
         sharing = problem.sharing
@@ -188,8 +190,14 @@ class Timetable:
 
     def schedule(self, courier: int, run: Run) -> Times:
         """Compute an itinerary's schedule."""
-        latitude, longitude = self.list_places(courier, run)
-        step_s = self.compute_steps_s(courier, latitude[:-1], longitude[:-1], np.array(run, np.int64))
+        if not run:
+            return Times(*np.zeros((4, 0)))
+
+        key = courier, *run
+        if key not in self._steps_s:
+            latitude, longitude = self.list_places(courier, run)
+            self._steps_s[key] = self.compute_steps_s(courier, latitude[:-1], longitude[:-1], np.array(run, np.int64))
+        step_s = self._steps_s[key]
         stay_s = np.ceil(self.nodes.stay_s[run])
         start_s = np.ceil(self.problem.couriers.starts_in_s[courier])
 
