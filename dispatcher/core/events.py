@@ -224,7 +224,7 @@ EVENT_KINDS: dict[str, EventKind] = require_exhaustive(
         "rating_revised": EventKind(
             _JOB, "rating.job_id", UNNAMED, Use.MEASURES | Use.TABLES | Use.DECISIONS | Use.STREAM
         ),
-        "tip_added": EventKind(_JOB, "job.job_id", "job.client_id", Use.MEASURES, jobs="job.job_id"),
+        "tip_added": EventKind(_JOB, "job.job_id", "job.client_id", Use.MEASURES | Use.STREAM, jobs="job.job_id"),
         "review_opened": EventKind(_REVIEW, "review.review_id", DERIVED, Use.MEASURES | Use.TABLES | Use.AUDIT),
         "review_statement_added": EventKind(_REVIEW, "review_id", "person_id", Use.NONE),
         "review_claimed": EventKind(_REVIEW, "review_id", "reviewer_id", Use.MEASURES | Use.AUDIT),

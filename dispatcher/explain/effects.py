@@ -14,6 +14,7 @@ from dispatcher.explain.timeline.jobs import (
     describe_late_completion,
 )
 from dispatcher.languages import N_
+from dispatcher.market.job_model.stops import is_returning
 from gig.v1 import pb
 
 _WITHDRAWN = N_("The offer to {courier} for {jobs} will be withdrawn.")
@@ -127,6 +128,8 @@ def _describe_stop_change(body: pb.StopChanged, narrator: Narrator) -> str:
     message = N_("Job {job} will cover {distance}, with a fare of {fare} and courier pay of {pay}.")
     if job.paid_by_hour:
         message = N_("Job {job} will cover {distance}, with a fare of {fare}.")
+    if job.follow_up.called_off_by and is_returning(job):
+        message = N_("Job {job} will be cancelled and its goods will go back. The client will pay {fare}.")
     distance = narrator.format_distance(job.trip_distance_metres)
     return narrator.gettext(message, job=job.job_id, distance=distance, fare=job.fare.total, pay=job.pay.total)
 

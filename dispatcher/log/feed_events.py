@@ -76,6 +76,8 @@ def _blank_safety_report(event: pb.Event) -> None:
     for body in (event.review_opened, event.review_decided):
         if is_hidden_report(body.review):
             body.Clear()
+    if event.review_statement_added.HasField("link_report"):
+        event.review_statement_added.Clear()
 
 
 def as_json(market_id: str, event: pb.Event) -> bytes:

@@ -76,7 +76,7 @@ def _find_time_violations(row: pb.Tariff | pb.Extra) -> Iterator[Violation]:
     if not re.fullmatch(f"{_HOUR}|24:00", end):
         yield "until_hour", 'must be a time such as "06:00"'
     elif start == end:
-        yield "until_hour", "must differ from from_hour: omit both to cover the whole day"
+        yield "until_hour", "must differ from the starting hour: omit both to cover the whole day"
 
     for index, day in enumerate(row.holidays):
         if not is_day(day):

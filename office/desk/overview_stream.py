@@ -159,13 +159,23 @@ class OverviewStream:
             PUBLIC: dump_json(counts | {"decisions": build_offer_rows(self._decisions, policy)}),
             Role.REVIEWER: dump_json(with_people),
             Role.OPERATOR: dump_json(
-                with_people | {"points": points, "needs": build_attention_rows(attention_items[:MAX_ATTENTION_ITEMS])}
+                with_people
+                | {"points": points, "needs": build_attention_rows(attention_items[:MAX_ATTENTION_ITEMS])}
+                | {"versions": _list_versions(self._sources)}
             ),
         }
         await steps.pause()
 
         self._cells = get_cell_names(counts)
         self._next_s = monotonic() + compute_interval_s(steps.cost_s)
+
+
+def _list_versions(sources: OverviewSources) -> dict[str, int]:
+    """Return a number for each of the desk's topics that changes whenever the topic does."""
+    market = sources.runtime.market
+    announced = queries.announced_policy(market)
+    pending = zlib.crc32(announced.SerializeToString(deterministic=True)) if announced else 0
+    return {"policy": queries.policy(market).version << 32 | pending, "ledger": sources.get_ledger_sequence()}
 
 
 def compute_interval_s(cost_s: float) -> float:

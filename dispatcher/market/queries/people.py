@@ -20,6 +20,7 @@ from dispatcher.market.job_model.stops import PICKUP
 from dispatcher.market.people import devices as access
 from dispatcher.market.people import personal_data, revocations
 from dispatcher.market.people.profiles import get_profile
+from dispatcher.market.ratings import safety_reports
 from dispatcher.market.reviews.outcomes import list_options
 from dispatcher.market.shared.client_limits import find_limits_holder, get_client_limits, open_job_count
 from dispatcher.market.state import couriers as courier_state
@@ -257,6 +258,11 @@ def decisions_hidden_from(market: Market, person_id: str) -> set[str]:
     """Return the decision IDs of the pending safety reports about a person that were published as ratings."""
     reviews = market.state.reviews.open
     return {reviews[review_id].rating.decision_id for review_id in reports_hidden_from(market, person_id)} - {""}
+
+
+def can_report_from_link(market: Market, job: pb.Job, now_us: int) -> bool:
+    """Return whether a job's tracking link offers a safety report."""
+    return safety_reports.can_report_from_link(market.state, job, now_us)
 
 
 def former_names(market: Market, person_id: str) -> list[str]:

@@ -34,6 +34,9 @@ def review_opened(state: MarketState, event: Event) -> None:
 def review_statement_added(state: MarketState, event: Event) -> None:
     body = event.review_statement_added
     review = state.reviews.open[body.review_id]
+    if body.HasField("link_report"):
+        review.rating.link_reports += 1
+        review.rating.comment = "\n\n".join(filter(None, (review.rating.comment, body.link_report.comment)))
     # An erased person's statements are empty.
     review.statement = "\n\n".join(filter(None, (review.statement, body.statement)))
     if body.party_ids:

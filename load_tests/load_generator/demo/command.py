@@ -133,6 +133,7 @@ def demo(
     ends or you press Ctrl-C, it summarises how clients and couriers fared.
 
     In an interactive terminal, the demo runs at 10 times real time for nine minutes so that you can follow along,
+    and its pages then stay open until Ctrl-C,
     unless you set --speed or --seconds. If the machine cannot keep up, the clock slows down and the demo takes longer.
     With a preset policy, offers last at least 300 simulated seconds. A policy file should allow as much.
     """
@@ -154,7 +155,8 @@ def demo(
     try:
         with run_routers(roads) as routers:
             screen = Screen(console, city, replace(plan, routers=routers))
-            result = asyncio.run(_play(screen, server, _new_clock(folder / CLOCK_FILE, evening, speed)))
+            clock = _new_clock(folder / CLOCK_FILE, evening, speed)
+            result = asyncio.run(_play(screen, server, clock, stays_up=is_watched))
     except (ServerFailed, RoadsError, OSError) as error:
         fail(str(error), FAILED)
     except CallError as error:
@@ -176,8 +178,11 @@ def demo(
         raise typer.Exit(FAILED)
 
 
-async def _play(screen: Screen, server: ServerProcess, clock: PacedClock) -> DemoResult | None:
-    """Start the server and run the demo against it. Returns None if interrupted before the demo starts."""
+async def _play(screen: Screen, server: ServerProcess, clock: PacedClock, *, stays_up: bool) -> DemoResult | None:
+    """Start the server and run the demo against it. Returns None if interrupted before the demo starts.
+
+    With ``stays_up``, the pages stay available after the demo, until Ctrl-C.
+    """
     stop = asyncio.Event()
 
     def end_early() -> None:
@@ -193,7 +198,11 @@ async def _play(screen: Screen, server: ServerProcess, clock: PacedClock) -> Dem
     try:
         if stop.is_set():
             return None
-        return await screen.play(server.target, server.wallet, clock, stop)
+        result = await screen.play(server.target, server.wallet, clock, stop)
+        if stays_up and not stop.is_set():
+            screen.console.print("The evening is over, and its pages stay open. Press Ctrl-C for the summary.")
+            await stop.wait()
+        return result
     finally:
         await server.stop()
 

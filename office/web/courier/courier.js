@@ -295,8 +295,12 @@ function summarise(notices) {
 function noticeCard(notices) {
   const { tone, time } = notices.find(({ tone }) => tone !== "info") ?? notices[0];
   const [line, ...explanation] = summarise(notices);
-  if (notices.some(({ decisionId }) => decisionId))
-    explanation.push(el("a", { href: `${inMarket("/me")}#my-decisions` }, gettext("View or appeal")));
+  const { decisionId } = notices.find((notice) => notice.decisionId) ?? {};
+  if (decisionId) {
+    const address = new URL(inMarket("/me"), location.href);
+    address.searchParams.set("decision", decisionId);
+    explanation.push(el("a", { href: address }, gettext("View or appeal")));
+  }
   const heading = el(
     "span",
     { class: "lines" },

@@ -6,7 +6,7 @@ import { jobName } from "/assets/courier/stops.js";
 import { button, el, factList, iconButton, openDialog, toast } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
 import { minorUnits, money } from "/assets/shared/money.js";
-import { ratingForm } from "/assets/shared/ride.js";
+import { ratingForm, thanksFor } from "/assets/shared/ride.js";
 import { isRide } from "/assets/shared/stops.js";
 
 /** @import { RecentJob } from "/assets/courier/state.js" */
@@ -26,9 +26,9 @@ function canRate({ task, wasAboard, isRated }) {
  * @param {RecentJob} job
  */
 function canReport(job) {
-  const { task, wasAboard, hasArrived, isRated } = job;
-  if (!state.policy.safetyTag || isRated || task === undefined || task?.outcome === "completed") return false;
-  return Boolean(wasAboard || hasArrived || canRate(job));
+  const { task, wasAboard, hasArrived, isReported } = job;
+  if (!state.policy.safetyTag || isReported || task === undefined) return false;
+  return Boolean(wasAboard || hasArrived || task?.outcome === "completed" || canRate({ ...job, isRated: false }));
 }
 
 /**
@@ -59,11 +59,9 @@ function askForRating(job, title, isReport) {
       { jobId, rater: "ACTOR_COURIER", raterId: courierId, ...rating },
       { jobId, label },
     );
-    await updateJob(jobId, { isRated: true });
+    await updateJob(jobId, rating.tags ? { isReported: true } : { isRated: true });
     dialog.close();
-    toast(
-      rating.tags ? gettext("Thank you. A reviewer will read your report.") : gettext("Thank you for your rating."),
-    );
+    toast(thanksFor(rating));
   };
   const dialog = openDialog(title, ratingForm(send, state.policy.safetyTag, isReport), "narrow");
 }

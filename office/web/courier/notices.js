@@ -1,4 +1,5 @@
 // The courier's notices. Each has a subject, such as one job's held pay, and the next notice about it replaces it.
+
 import { describeChange } from "/assets/courier/changes.js";
 import * as outbox from "/assets/courier/outbox.js";
 import { isOnShift } from "/assets/courier/screen.js";
@@ -16,6 +17,7 @@ import {
 import { ask, loadNumbers, reasonOf, requestId } from "/assets/shared/calls.js";
 import { minutes, seconds } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
+import { moneyOf } from "/assets/shared/money.js";
 import { jobNumber } from "/assets/shared/names.js";
 import { isRide } from "/assets/shared/stops.js";
 
@@ -101,7 +103,8 @@ async function describeWaitingReport(jobId) {
  * Return a notice's text in the page's language, or the server's English text if the page cannot word it.
  * @param {api.Notice} notice
  */
-function textOf({ text, loss, jobId, nudge }) {
+function textOf({ text, loss, jobId, nudge, tip }) {
+  if (tip) return gettext("You got a tip of {amount} for job {job}.", { amount: moneyOf(tip), job: jobNumber(jobId) });
   if (nudge)
     return gettext("Surge is {percent} % about {duration} away. There’s no penalty for staying put.", {
       percent: nudge.multiplierPercent,
@@ -170,10 +173,14 @@ function findSubject({ nudge, waitingReportJobId, kind }, decision) {
  * @param {api.Decision} [decision]
  */
 function findSettledSubjects({ kind }, decision) {
+  // An appeal's outcome also replaces the notices about the appealed decision.
+  const isAboutDecision = ({ decisionId }) =>
+    decisionId && [decision?.decisionId, decision?.review?.decisionId].includes(decisionId);
   if (kind === "NOTICE_KIND_REVIEW_DECIDED")
     return state.notices
-      .map(subjectOf)
-      .filter((subject) => subject.startsWith(`review ${decision?.review?.reviewId} `));
+      .filter((other) => subjectOf(other) !== `review ${decision?.review?.reviewId}`)
+      .filter((other) => subjectOf(other).startsWith(`review ${decision?.review?.reviewId} `) || isAboutDecision(other))
+      .map(subjectOf);
   const { kind: action, jobIds = [] } = decision?.intervention ?? {};
   return action === ACCEPT_REPORT ? jobIds.flatMap((jobId) => [lossSubject(jobId), cancellationSubject(jobId)]) : [];
 }
@@ -256,7 +263,7 @@ export function showRefusal(entry, problem) {
   // The market may not have recorded the job's end yet, so offer the rating again.
   if (method === "RatingService/RateJob" && reasonOf(problem) === "JOB_STATE") {
     notify(`${label}: ${problem.message}`, "warn", about);
-    return updateJob(jobId, { isRated: false, endedAt: now() });
+    return updateJob(jobId, { [entry.request.tags ? "isReported" : "isRated"]: false, endedAt: now() });
   }
   const text = gettext("Your report “{report}” was rejected. If you did the work, call an operator.", {
     report: label,

@@ -1,6 +1,8 @@
 // Places as text and on small maps: an offer's rounded positions, and the way to the next stop.
+
 import { courierId, link, state } from "/assets/courier/state.js";
 import { ask } from "/assets/shared/calls.js";
+import { keepCurrent } from "/assets/shared/current.js";
 import { el } from "/assets/shared/elements.js";
 import { circleAround, METRES_PER_DEGREE, metresPerDegreeEast } from "/assets/shared/extent.js";
 import { gettext } from "/assets/shared/language.js";
@@ -41,7 +43,7 @@ export const metresBetween = (from, to) => Math.hypot(...offsetMetres(from, to))
 
 /** @param {api.RoughPlace} place */
 export function roughPlaceName({ zone, direction }) {
-  const where = direction ? DIRECTIONS[direction][0] : gettext("near the pickup");
+  const where = direction ? DIRECTIONS[direction][0] : gettext("within 3 km of the pickup");
   return zone ? `${zone}, ${where}` : where;
 }
 
@@ -125,6 +127,13 @@ let opening = null;
 let followed = { key: "", view: "" };
 // When to try again to open a map whose library could not be loaded, on the performance.now() clock.
 let retryTime = Infinity;
+
+// A map that was opened without a network has neither streets nor a route.
+keepCurrent([], async () => {
+  const { map } = (await opening) ?? {};
+  map?.gl.remove();
+  [opening, followed] = [null, { key: "", view: "" }];
+});
 
 async function openStopMap() {
   retryTime = Infinity;

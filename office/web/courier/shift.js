@@ -1,10 +1,12 @@
 // Sends the courier's outbox and fetches the resulting state. GetCourier is the single source of truth. The stream only
 // signals when to refetch it, and delivers the notices.
+
 import { deviceTime, isSimulated } from "/assets/courier/device.js";
 import * as notices from "/assets/courier/notices.js";
 import * as outbox from "/assets/courier/outbox.js";
 import { changed, courierId, isHourly, link, noteJobs, now, reasons, state } from "/assets/courier/state.js";
 import { ask, loadMarket, RETRY_MS, reasonOf, showConnection, stream } from "/assets/shared/calls.js";
+import { announce, keepCurrent } from "/assets/shared/current.js";
 import { clearUnreachableErrors } from "/assets/shared/elements.js";
 import { epoch, localDate, seconds } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
@@ -25,19 +27,13 @@ const RUN_S = 300;
 let isConnected = false;
 let closeStream = () => {};
 
-let earningsAfter = "";
-// Counts stream connections, because the server may have restarted with a different log between two of them.
-let welcomes = 0;
 // In a large market, the window over which couriers stagger their reconnections after an outage.
 let reconnectWindowMs = 0;
 
-/** Fetch today's earnings, and the outcome and pay of each recent job, if they may have changed. */
+/** Fetch today's earnings, and the outcome and pay of each recent job. */
 async function readEarnings() {
   const date = localDate(now());
-  const { jobsCompleted, shiftPayMinorUnits, state: phase, jobIds = [] } = state.work.courier ?? {};
-  const work = [jobsCompleted, shiftPayMinorUnits, phase, jobIds, state.work.pendingReports?.length];
-  const after = [date, work, isHourly(), state.notices[0]?.time, welcomes].join();
-  if (after === earningsAfter) return;
+  const { jobIds = [] } = state.work.courier ?? {};
   /** @type {api.CalendarPeriod} */
   const period = { date, length: "PERIOD_LENGTH_DAY" };
   const statement = await ask("PayService/GetStatement", { workerId: courierId, period });
@@ -50,22 +46,37 @@ async function readEarnings() {
     const { rows = [] } = await ask("PayService/GetTimesheet", { courierId });
     state.workedS = workedSeconds(rows.filter(({ shift }) => localDate(epoch(shift.startTime)) === date));
   }
-  earningsAfter = after;
   changed();
 }
 
-let runsAfter = "";
-
-/** Fetch the itineraries if the courier's work has changed or their times are stale. */
+/** Fetch the itineraries. */
 async function readRuns() {
-  const { reservedJobs = [], courier } = state.work;
-  const jobs = reservedJobs.map(({ jobId, sequence }) => [jobId, sequence]);
-  const after = [jobs, courier?.state, courier?.plan?.length, Math.floor(now() / RUN_S)].join();
-  if (after === runsAfter) return;
+  const { reservedJobs = [] } = state.work;
   const days = reservedJobs.length ? [0, 1] : [];
   state.runs = await Promise.all(days.map((daysAhead) => ask("CourierService/GetRun", { courierId, daysAhead })));
-  runsAfter = after;
   changed();
+}
+
+for (const read of [readEarnings, readRuns])
+  keepCurrent(["work"], read, { isReady: () => Boolean(state.work) && isConnected && !link.isElsewhere });
+
+// Whether the stream has brought news since the state was last read.
+let hasNews = false;
+
+/**
+ * Announce a change if the stream, the courier's own reports or the state show one. Itineraries also age with time.
+ * @param {api.GetCourierResponse} work
+ */
+function announceWork({ courier, reservedJobs, pendingReports, paidByHour }, sent) {
+  const period = reservedJobs ? Math.floor(now() / RUN_S) : localDate(now());
+  const reserved = reservedJobs?.map(({ jobId, sequence }) => [jobId, sequence]);
+  const { state: phase, plan, jobsCompleted, shiftPayMinorUnits } = courier ?? {};
+  announce(
+    "work",
+    JSON.stringify([period, phase, plan, jobsCompleted, shiftPayMinorUnits, reserved, pendingReports, paidByHour]),
+  );
+  if (hasNews || sent.some(({ method }) => method)) announce("work");
+  hasNews = false;
 }
 
 /** Return the paid seconds of the current shift, plus those of other shifts that started today. */
@@ -121,8 +132,7 @@ async function readState() {
         }
       });
   }
-  readEarnings().catch(() => {}); // the next sync retries
-  readRuns().catch(() => {});
+  announceWork(work, sent);
 }
 
 function setAway(isAway, status = 0) {
@@ -208,8 +218,8 @@ async function receive({ number, welcome, notice, offerClosed, job }) {
   if (welcome) {
     state.resumeToken = welcome.resumeToken;
     reconnectWindowMs = 1000 * Number.parseFloat(welcome.reconnectWindow ?? "0s");
-    welcomes++;
   }
+  hasNews ||= Boolean(welcome ?? notice ?? job);
   if (number && BigInt(number) <= BigInt(state.lastReceived)) return;
   if (notice) await notices.showNotice(notice);
   if (offerClosed) notices.showClosed(offerClosed);

@@ -9,7 +9,8 @@ import { market, minorUnits } from "/assets/shared/money.js";
  * A job in progress or one that has just ended. `task` is its entry in the statement: null if the job has gone to
  * someone else, and undefined until the server has recorded its end.
  * @typedef {Pick<api.Job, "jobId" | "number" | "kind" | "expenses"> &
- *   { wasAboard?: boolean, hasArrived?: boolean, endedAt?: number, isRated?: boolean, task?: api.StatementTask }} RecentJob
+ *   { wasAboard?: boolean, hasArrived?: boolean, endedAt?: number, isRated?: boolean, isReported?: boolean,
+ *   task?: api.StatementTask }} RecentJob
  */
 
 // How long after a job ends the market still accepts expenses for it.

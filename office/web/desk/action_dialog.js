@@ -3,7 +3,7 @@
 import { board, nameOf, numberOf } from "/assets/desk/board.js";
 import { showChanges } from "/assets/desk/changes.js";
 import { ask, requestId } from "/assets/shared/calls.js";
-import { attempting, button, el, errorLine, field, openDialog, toast } from "/assets/shared/elements.js";
+import { attempting, button, el, errorLine, field, findInvalid, openDialog, toast } from "/assets/shared/elements.js";
 import { capital } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
@@ -70,7 +70,7 @@ export function openAction(action, about) {
   async function preview() {
     const own = ++previews;
     accepted = [];
-    if (!form.checkValidity()) {
+    if (findInvalid(form)) {
       effects.replaceChildren();
       allow(true);
       return; // confirming will highlight the invalid field
@@ -110,7 +110,6 @@ export function openAction(action, about) {
   }
 
   async function act(text) {
-    if (!form.reportValidity()) return;
     if (!text) {
       reason.focus();
       throw new Error(gettext("Choose or enter a reason."));

@@ -6,7 +6,7 @@ import { typedAmount } from "/assets/month/amounts.js";
 import { placeField } from "/assets/orders/fields.js";
 import { ACCOUNTS, COURIER_CASH, cashHeld } from "/assets/shared/accounts.js";
 import { ask } from "/assets/shared/calls.js";
-import { button, choice, el, field } from "/assets/shared/elements.js";
+import { button, choice, el, field, suggest } from "/assets/shared/elements.js";
 import {
   capital,
   epoch,
@@ -222,7 +222,7 @@ export function fault(faults) {
   return {
     controls: [field(gettext("Who is at fault?"), who, gettext("This determines any fee and compensation."))],
     values: () => ({ fault: /** @type {api.Fault} */ (who.value) }),
-    useReason: (reason) => Object.assign(who, { value: faults[reason] }),
+    useReason: (reason) => suggest(who, faults[reason]),
   };
 }
 
@@ -339,7 +339,7 @@ export function handover(about) {
   const where = placeField(
     isKept
       ? gettext("Where are the goods?")
-      : gettext("Meeting place (leave blank for the current courier’s location)"),
+      : gettext("Meeting place (leave blank for the current courier’s location, if it is known)"),
   );
   return {
     controls: [...controls, where.control],

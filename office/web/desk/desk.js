@@ -12,7 +12,7 @@ import { showMeasures, showNow } from "/assets/desk/measures.js";
 import { startPanel } from "/assets/desk/panel.js";
 import { inPast, leavePast, notePresent, startTimeTravel } from "/assets/desk/past.js";
 import { showPolicy, startPolicies } from "/assets/desk/policies.js";
-import { drawQueue, showReview, showReviews } from "/assets/desk/reviews.js";
+import { drawQueue, showReview, showReviews, startReviews } from "/assets/desk/reviews.js";
 import { startSearch } from "/assets/desk/search.js";
 import { editZones } from "/assets/desk/zones/editor.js";
 import { showMonth } from "/assets/month/month.js";
@@ -20,11 +20,14 @@ import { openOrderForm } from "/assets/orders/form.js";
 import { openImport } from "/assets/orders/import.js";
 import { seriesButton } from "/assets/orders/series.js";
 import { feed, loadMarket, showSimulated, withNames } from "/assets/shared/calls.js";
+import { announce, keepCurrent } from "/assets/shared/current.js";
 import { $, badge, button, onThemeChange } from "/assets/shared/elements.js";
 import { clockTime, number, useTimeZone } from "/assets/shared/formats.js";
 import { pageAddress, readIfAllowed, startPage } from "/assets/shared/frame.js";
 import { gettext } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
+
+/** @import { Topic } from "/assets/shared/current.js" */
 
 // A development server shows counts and measures even without a token. Shops and representatives have their own pages.
 function isOpen({ roles = [] }) {
@@ -34,6 +37,8 @@ function isOpen({ roles = [] }) {
 const viewer = await startPage(["operator", "reviewer", "researcher"], isOpen);
 const isOperator = viewer.role === "operator";
 const seesPeople = isOperator || viewer.role === "reviewer";
+
+let refreshMonth = null;
 
 // Each tab's name and title, whether the user can see it, and what to run when it opens.
 const TABS = Object.fromEntries(
@@ -45,7 +50,7 @@ const TABS = Object.fromEntries(
       isOperator,
       () => {
         $("month").replaceChildren();
-        showMonth($("month"));
+        refreshMonth = showMonth($("month"));
       },
     ],
     ["reviews", gettext("Reviews"), seesPeople, drawQueue],
@@ -104,6 +109,8 @@ function showPresent(overview) {
   for (const option of /** @type {NodeListOf<HTMLOptionElement>} */ (surgeOptions))
     option.hidden = option.disabled = !overview.has_surge;
   showAttention(overview);
+  for (const [topic, version] of Object.entries(overview.versions ?? {}))
+    announce(/** @type {Topic} */ (topic), version);
   if (seesPeople) showReviews(overview);
   notePresent(overview.time);
   if (!inPast()) {
@@ -119,6 +126,12 @@ function startDispatching() {
     button(gettext("Import"), () => openImport({ onImported: refreshBoard }), { icon: "upload" }),
     seriesButton("", refreshBoard, seriesPinParts),
   );
+  const isUncovered = () => !document.hidden && !document.querySelector("dialog[open]");
+  keepCurrent(["policy"], () => tab === "policy" && showPolicy());
+  keepCurrent(["ledger"], async () => tab === "month" && (await refreshMonth)(), {
+    isReady: isUncovered,
+    restMs: 5000,
+  });
   offerSound();
   startSearch();
   startJobList();
@@ -133,6 +146,7 @@ function startDispatching() {
 }
 
 followBoard(isOperator);
+if (seesPeople) startReviews();
 if (isOperator) watchAlertsInOutages();
 if (isOperator) await loadMarket().catch(() => {}); // the feed below reports a lost connection
 // Wait for the first overview, which has the time zone and currency needed to format times and amounts.

@@ -262,8 +262,11 @@ function moneyFacts({ fare, pay, money: booked, endTime, expenses = [], followUp
     [gettext("fare"), ended ? text(ended.fareMinorUnits) : fare && moneyOf(fare.total)],
     [gettext("pay"), paidByHour ? (ifAny(booked?.payMinorUnits) ?? gettext("by the hour")) : jobPay],
     [gettext("calculated fare"), isOtherFare && moneyOf(fare.total)],
-    [gettext("fare for extra trips"), ifAny(followUp?.fareMinorUnits)],
-    [gettext("expenses"), ifAny(sum(expenses.map((expense) => minorUnits(expense.minorUnits))))],
+    [gettext("fare for extra trips"), !followUp?.calledOffBy && ifAny(followUp?.fareMinorUnits)],
+    [
+      gettext("expenses"),
+      ifAny(sum(expenses.map((expense) => (expense.isDropped ? 0n : minorUnits(expense.minorUnits))))),
+    ],
     [gettext("held for review"), ifAny(booked?.heldMinorUnits)],
     [gettext("denied after review"), ifAny(booked?.refusedMinorUnits)],
     [gettext("refunded"), ifAny(booked?.refundedMinorUnits)],

@@ -4,10 +4,12 @@ import { learnNames, loadListedCouriers, nameOf } from "/assets/desk/board.js";
 import { typedAmount } from "/assets/month/amounts.js";
 import { choicesOf, fieldsOf } from "/assets/month/tariff_fields.js";
 import { goodsChoice, newId } from "/assets/orders/fields.js";
+import { ask } from "/assets/shared/calls.js";
 import {
   attempting,
   button,
   choice,
+  choose,
   copyField,
   el,
   errorLine,
@@ -16,6 +18,7 @@ import {
   PHONE,
   toast,
 } from "/assets/shared/elements.js";
+import { searchable } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { amountAttributes, market, minorUnitsOf } from "/assets/shared/money.js";
 import { viewerId } from "/assets/shared/session.js";
@@ -125,6 +128,20 @@ async function invite(form, personId, role) {
   invitation.querySelector("button").focus();
 }
 
+/** Resolve to the ID of an existing client to invite, to "" for a new client, or to null if the operator goes back. */
+async function askAboutNamesake(name) {
+  const { profiles = [] } = await ask("PeopleService/ListProfiles", { role: "client", text: name });
+  const namesake = profiles.find(({ displayName = "" }) => searchable(displayName) === searchable(name));
+  if (!namesake) return "";
+  learnNames([namesake]);
+  const answer = await choose(
+    gettext("{name} is already a client", { name }),
+    [el("p", {}, gettext("A link for the existing client gives access to their orders and bills."))],
+    { existing: gettext("Invite the existing client"), other: gettext("Add another client") },
+  );
+  return { existing: namesake.personId, other: "" }[answer] ?? null;
+}
+
 /** Open the dialog for inviting a new person. */
 export function openInvitation() {
   const pay = payFields();
@@ -143,6 +160,11 @@ export function openInvitation() {
     [...controls, field(gettext("Role"), role), plateField, pay.control],
     gettext("Create the link"),
     async (_dialog, form) => {
+      if (!personId && role.value === "client") {
+        const existingId = await askAboutNamesake(values().displayName);
+        if (existingId === null) return;
+        if (existingId) return await invite(form, existingId, role.value);
+      }
       personId ||= newId(values().displayName); // reuse the ID, so that a retry doesn't create a duplicate
       const roles = ["courier", "client"].filter((name) => name === role.value);
       /** @type {Partial<api.SetProfileRequest>} */

@@ -56,10 +56,11 @@ export async function showPolicy() {
     ].join(" ");
     $("policy-pending").replaceChildren(...(announced ? pendingParts(policy, announced, announcedChange) : []));
     $("policy-rules").replaceChildren(...prices.map((paragraph) => el("li", {}, paragraph)));
+    const base = $("policy-base").value;
     $("policy-base").replaceChildren(
       ...choice({}, [["", gettext("the current policy")], ...presets.map((name) => [name, name])]).children,
     );
-    $("policy-base").value = "";
+    $("policy-base").value = base;
   } catch (problem) {
     say(policyMessage(problem), true);
   }
@@ -99,6 +100,7 @@ async function publish() {
   try {
     const response = await write("OversightService/SetPolicy", draft, $("policy-changes").form);
     changed();
+    $("policy-base").value = "";
     say(gettext("Published. It takes effect at {time}.", { time: when(response.effectiveTime) }));
     await showPolicy();
   } catch (problem) {

@@ -2,6 +2,7 @@
 
 import { linkTo } from "/assets/desk/address.js";
 import { ask, detailOf, loadNumbers, reasonOf } from "/assets/shared/calls.js";
+import { announce, keepCurrent } from "/assets/shared/current.js";
 import { explained, priced } from "/assets/shared/decision.js";
 import { $, attempting, button, choice, el, errorLine, factList, field, table } from "/assets/shared/elements.js";
 import { plainName, when } from "/assets/shared/formats.js";
@@ -20,7 +21,6 @@ const KINDS = {
 };
 /** @type {api.Review[]} */
 let waiting = [];
-let checksum = -1;
 let now = Date.now();
 
 /** @param {api.Review} review */
@@ -84,24 +84,23 @@ function textOf({ review, laterFlags = [], statements = [] }) {
 }
 
 async function load() {
-  try {
-    ({ reviews: waiting = [] } = await ask("OversightService/ListReviews", { pageSize: SHOWN }));
-    await loadNumbers(waiting.map(({ jobId }) => jobId));
-    $("reviews-text").textContent = waiting.length ? "" : gettext("No reviews are waiting for a decision.");
-    drawQueue();
-  } catch (problem) {
-    checksum = -1;
+  ({ reviews: waiting = [] } = await ask("OversightService/ListReviews", { pageSize: SHOWN }).catch((problem) => {
     $("reviews-text").textContent = problem.message;
-  }
+    throw problem;
+  }));
+  await loadNumbers(waiting.map(({ jobId }) => jobId));
+  $("reviews-text").textContent = waiting.length ? "" : gettext("No reviews are waiting for a decision.");
+  drawQueue();
 }
 
+/** Keep the queue current. Call this only for viewers who may list reviews. */
+export const startReviews = () => keepCurrent(["reviews"], load);
+
 /** Reload the queue if it has changed, and mark reviews that have become overdue. */
-export async function showReviews(overview) {
+export function showReviews(overview) {
   now = overview.time * 1000;
   if (waiting.filter(isLate).length !== $("review-list").querySelectorAll(".bad").length) drawQueue();
-  if (overview.reviews_checksum === checksum) return;
-  checksum = overview.reviews_checksum;
-  await load();
+  announce("reviews", overview.reviews_checksum);
 }
 
 /**
@@ -114,9 +113,9 @@ function ratingOf({ rating }) {
   return [
     factList([
       [gettext("Rating"), gettext("{count} out of 5 stars", { count: rating.stars })],
-      [gettext("given by"), nameOf(rating.raterId)],
+      [gettext("given by"), rating.linkReports ? gettext("someone with the tracking link") : nameOf(rating.raterId)],
       [gettext("tags"), tags],
-      [gettext("comment"), rating.comment],
+      [gettext("comment"), rating.comment && el("span", { class: "lines" }, rating.comment)],
       [gettext("not counted because"), rating.excludedBecause],
     ]),
   ];
@@ -145,11 +144,13 @@ const putBack = (reviewId) =>
   write("OversightService/ClaimReview", { reviewerId: viewerId(), reviewId, putBack: true });
 
 /** @param {api.ClaimReviewResponse} response */
-function evidenceOf({ review, decision, laterFlags = [], closedReviews }) {
+function evidenceOf({ review, decision, laterFlags = [], closedReviews, endings = [] }) {
   const parts = [
     ...ratingOf(review),
+    ...endings.map((sentence) => el("p", {}, sentence)),
     heldOf(gettext("Pay under review (only the withheld part of each item)"), review.heldPay),
     heldOf(gettext("Charges under review (only the withheld part of each item)"), review.heldCharges),
+    decision && el("p", { class: "quiet" }, gettext("What {name} was told:", { name: nameOf(review.subjectId) })),
     ...(decision ? explained(decision) : []),
     ...laterFlags.flatMap(explained),
     historyOf(closedReviews),
@@ -167,7 +168,7 @@ export async function showReview(target) {
   box.replaceChildren();
   box.hidden = target?.kind !== "review";
   if (box.hidden) return;
-  if (!waiting.some((candidate) => candidate.reviewId === target.id)) await load();
+  if (!waiting.some((candidate) => candidate.reviewId === target.id)) await load().catch(() => {}); // shown above the queue
   const review = waiting.find((candidate) => candidate.reviewId === target.id);
   const title = el("h2", { tabindex: "-1" }, review ? titleOf(review) : gettext("Review"));
   box.replaceChildren(title);
@@ -265,7 +266,7 @@ function decisionForm({ review, options }) {
             : gettext("Your decision was saved. A second reviewer must also decide."),
         ),
       );
-      await load();
+      announce("reviews");
     } catch (problem) {
       problemLine.textContent = problem.message;
     }

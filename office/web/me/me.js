@@ -97,7 +97,7 @@ async function loadStatement() {
     // Omit the rates for wages, which are based on timesheet hours that can differ from the time online.
     ...(lines.some(({ kind }) => kind === "PRICE_LINE_KIND_WAGES") ? [] : rates),
   ]);
-  drawJobs(lines, currency);
+  drawJobs(lines, tasks ?? [], currency);
   const byLine = Map.groupBy(lines, lineOf);
   $("pay-sums").replaceChildren(
     table(
@@ -128,13 +128,23 @@ async function loadStatement() {
 /**
  * List what each job paid, newest first.
  * @param {api.StatementLine[]} lines
+ * @param {api.StatementTask[]} tasks
  */
-function drawJobs(lines, currency) {
+function drawJobs(lines, tasks, currency) {
+  const heldNote = ({ jobId = "" }) => {
+    const held = tasks.findLast((task) => jobId && task.jobId === jobId)?.money?.heldMinorUnits;
+    return (
+      held && el("div", { class: "quiet" }, gettext("{amount} held for review", { amount: money(held, currency) }))
+    );
+  };
   const byJob = Map.groupBy(lines.toReversed(), ({ jobNumber }) => jobNumber);
   const rows = [...byJob].map(([number, group]) => [
     number ? `#${number}` : gettext("Other pay"),
     number ? shortTime(group.at(-1).time) : "",
-    [money(sum(group.map((line) => minorUnits(line.minorUnits))), currency), "number"],
+    [
+      el("div", {}, money(sum(group.map((line) => minorUnits(line.minorUnits))), currency), heldNote(group[0])),
+      "number",
+    ],
   ]);
   $("jobs").hidden = !lines.some(({ jobNumber }) => jobNumber);
   $("jobs").replaceChildren(
@@ -312,6 +322,14 @@ async function askAdvice() {
       ? gettext("Suggestions are only available when you’re online and not on a job.")
       : problem.message;
   }
+}
+
+async function explainNoOffers() {
+  $("no-offers").textContent = gettext("Loading…");
+  $("no-offers").textContent = await ask("TransparencyService/ExplainNoOffer", { courierId: me }).then(
+    ({ sentence }) => sentence,
+    (problem) => problem.message,
+  );
 }
 
 // --- decisions
@@ -517,12 +535,14 @@ $("period").addEventListener("change", changePeriod);
 $("period").parentElement.after(monthField);
 monthField.addEventListener("change", () => monthField.validity.valid && load());
 $("ask-advice").addEventListener("click", askAdvice);
+$("ask-no-offers").addEventListener("click", explainNoOffers);
 $("edit-vehicle").addEventListener("click", () => openVehicle(me, true));
 $("more").addEventListener("click", () => attempt(loadOlder));
 // Staff who are also couriers or clients see this page like any other courier or client.
 const viewer = await startPage(["courier", "client"]);
 me = viewer.person_id;
-if (viewer.role !== "courier" || location.hash === "#my-decisions") $("my-decisions").setAttribute("open", "");
+const linkedDecision = new URLSearchParams(location.search).get("decision");
+if (viewer.role !== "courier" || linkedDecision) $("my-decisions").setAttribute("open", "");
 await Promise.allSettled([ask("PeopleService/GetProfile", { personId: me }), loadMarket()]); // for nameOf and hasRides
 $("riders").hidden = viewer.role !== "courier" || !market.hasRides;
 $("worker-name").textContent = nameOf(me);
@@ -544,3 +564,4 @@ if (viewer.role === "courier")
     reportForm(gettext("Full notice (PDF)"), () => ({ kind: "REPORT_KIND_NOTICE", format: "REPORT_FORMAT_PDF" })),
   );
 feed("PageService/WatchActivity", { personId: me }, showChange);
+if (linkedDecision) attempt(() => openDecision({ decisionId: linkedDecision }));

@@ -23,6 +23,7 @@ import {
   choose,
   el,
   errorLine,
+  factList,
   figures,
   icon,
   iconButton,
@@ -32,7 +33,7 @@ import {
 } from "/assets/shared/elements.js";
 import { epoch, localDate, monthAfter, monthName, shortTime } from "/assets/shared/formats.js";
 import { gettext, ngettext, pgettext } from "/assets/shared/language.js";
-import { minorUnits, moneyOf, sum } from "/assets/shared/money.js";
+import { market, minorUnits, moneyOf, sum } from "/assets/shared/money.js";
 
 const TITLES = {
   ACCOUNT_CLIENT: gettext("Clients owe"),
@@ -57,7 +58,11 @@ function chooseMonth(month) {
   history.replaceState(null, "", address);
 }
 
-/** Render the Billing tab in an empty container. */
+/** @param {api.GetMonthResponse} response */
+const runningBadge = ({ running, month }) =>
+  running && month <= localDate(market.time).slice(0, 7) ? badge(pgettext("month", "running"), "info") : "";
+
+/** Render the Billing tab in an empty container. Resolves to a function that refreshes it. */
 export async function showMonth(container) {
   const error = errorLine();
   const heading = el("h2", { tabindex: "-1", "aria-live": "polite" });
@@ -69,24 +74,25 @@ export async function showMonth(container) {
   let lists = [];
   let policy = null;
   let latest = 0;
-  const load = async () => {
+  const load = async (isRefresh = false) => {
     const mine = ++latest;
     const [response, rules] = await Promise.all([
       ask("PayService/GetMonth", { month: chosenMonth(), pageSize: 1 }),
       policy ?? loadMarket(),
     ]);
     const loaded = await loadPeriods(response, summary?.month === response.month ? lists : []);
-    if (mine !== latest) return;
+    const shownOf = (month, periods) => JSON.stringify([month, periods.map((list) => list.loaded)]);
+    if (mine !== latest || (isRefresh && shownOf(response, loaded) === shownOf(summary, lists))) return;
     [summary, policy, lists] = [response, rules, loaded];
     heading.textContent = monthName(summary.month);
-    state.replaceChildren(summary.running ? badge(pgettext("month", "running"), "info") : "");
+    state.replaceChildren(runningBadge(summary));
     later.disabled = Boolean(summary.running);
     all.disabled = !lists.some(({ total }) => total.openPeriods);
     for (const file of files) file.disabled = !lists.length && !summary.wages;
     const open = () => lists.flatMap((list) => list.loaded).filter(isOpen);
-    body.replaceChildren(...contentOf(summary, lists, policy, { settling, load, open, error }));
+    body.replaceChildren(...contentOf(summary, lists, policy, { settling, load: () => load(), open, error }));
     const hasLostFocus = document.activeElement === document.body || document.activeElement.hasAttribute("disabled");
-    if (mine > 1 && hasLostFocus) heading.focus({ preventScroll: true });
+    if (mine > 1 && hasLostFocus && !isRefresh) heading.focus({ preventScroll: true });
   };
   const settling = (periods, net = false) =>
     attempting(error, async () => {
@@ -117,7 +123,15 @@ export async function showMonth(container) {
       : { periods: [] };
     const periods = [...shown, ...others.filter((period) => !shownKeys.has(keyOf(period)))];
     const question = ngettext("Mark {count} balance as paid?", "Mark all {count} balances as paid?", periods.length);
-    if (await choose(monthName(summary.month), [el("p", {}, question)], { confirm: gettext("Confirm") }))
+    const amounts = [...Map.groupBy(periods, ({ account }) => account)].map(([account, group]) => [
+      TITLES[account],
+      amountText(sum(group.map((period) => minorUnits(period.amounts.open)))),
+    ]);
+    if (
+      await choose(monthName(summary.month), [el("p", {}, question), factList(amounts)], {
+        confirm: gettext("Confirm"),
+      })
+    )
       settling(() => periods)();
   };
   const all = button(gettext("Mark all as settled"), attempting(error, askForAll), {
@@ -155,8 +169,9 @@ export async function showMonth(container) {
       body,
     ),
   );
-  await attempting(error, load)();
+  await attempting(error, () => load())();
   if (!summary) body.replaceChildren();
+  return () => load(true);
 }
 
 /**
@@ -187,6 +202,7 @@ function contentOf({ month, wages, totals = [] }, lists, policy, actions) {
           { class: "empty" },
           icon("cash"),
           gettext("Nothing to show for this month. Amounts appear when a job ends."),
+          button(gettext("See what is still open from earlier months"), attempting(actions.error, openAccounts)),
         ),
       ),
     ];

@@ -6,7 +6,17 @@ import { policyPreview } from "/assets/month/policy_preview.js";
 import { hasConditions, tariffEditor } from "/assets/month/tariff_editor.js";
 import { clearMarks, fieldsOf, markInvalid, numberOf } from "/assets/month/tariff_fields.js";
 import { ask, loadMarket, loadZones } from "/assets/shared/calls.js";
-import { attempting, badge, button, el, errorLine, field, openDialog, toast } from "/assets/shared/elements.js";
+import {
+  attempting,
+  badge,
+  button,
+  dismiss,
+  el,
+  errorLine,
+  field,
+  openDialog,
+  toast,
+} from "/assets/shared/elements.js";
 import { epoch, seconds, span, when } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { amountAttributes, market, minorUnitsOf } from "/assets/shared/money.js";
@@ -82,7 +92,7 @@ function openForm({ title, hint, content, version = 0, findField }, save) {
     "div",
     { class: "buttons end" },
     version > 0 && badge(gettext("version {number}", { number: version })),
-    button(gettext("Cancel"), () => dialog.close()),
+    button(gettext("Cancel"), () => dismiss(dialog)),
     el("button", { class: "primary" }, gettext("Save")),
   );
   const form = el(

@@ -7,7 +7,7 @@ import { attempting, button, el, errorLine, field, openDialog, toast } from "/as
 import { epoch, seconds } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { amountAttributes, market, minorUnitsOf } from "/assets/shared/money.js";
-import { findSafetyTag, ratingForm } from "/assets/shared/ride.js";
+import { findSafetyTag, ratingForm, thanksFor } from "/assets/shared/ride.js";
 import { write } from "/assets/shared/writes.js";
 
 const LATEST_DECISIONS = 100;
@@ -51,7 +51,7 @@ function openRating({ jobId, clientId }, policy) {
     const request = { jobId, rater: "ACTOR_CLIENT", raterId: clientId, ...rating };
     await write("RatingService/RateJob", request, form).catch(refuse);
     dialog.close();
-    toast(gettext("Thank you for your rating."));
+    toast(thanksFor(rating));
   }, findSafetyTag(policy.ratings));
   const dialog = openDialog(gettext("Rate the ride"), form, "narrow");
 }

@@ -1,7 +1,8 @@
 // Shared form components: the client, address and job kind fields, and error messages.
+
 import { combobox } from "/assets/orders/combobox.js";
 import { ask, invalidFieldsOf, reasonOf, requestId } from "/assets/shared/calls.js";
-import { choice, el, field, PHONE } from "/assets/shared/elements.js";
+import { choice, el, field, isChosen, PHONE, suggest } from "/assets/shared/elements.js";
 import { placeName, searchable } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { PERSON_ID } from "/assets/shared/names.js";
@@ -70,29 +71,32 @@ export class AddressField {
       (address) => {
         if (address) this.set(address.place);
         else Object.assign(this, { place: null, isRough: false });
+        this.warning.hidden = !this.isRough;
         changed(address?.details);
       },
     );
+    this.warning = el(
+      "small",
+      { class: "notice warn", hidden: true },
+      gettext("This house isn’t on the map, so the pin is approximate."),
+    );
+    this.element.append(this.warning);
   }
 
   set(place, isRough = Boolean(place?.approximate)) {
     Object.assign(this, { place, isRough });
+    this.warning.hidden = !isRough;
     this.input.value = placeName(place) ?? "";
   }
 }
 
 /** Fill `inputs` from the matching `details`. Earlier suggestions are replaced, but typed values never are. */
-export function suggestDetails(inputs, details = {}) {
-  const isTyped = (input) => input?.value && input.value !== input.dataset.suggested;
+export function suggestDetails(inputs, details = {}, keepsValues = false) {
+  const isKept = (input) => input && (isChosen(input) || (keepsValues && input.value));
   // Don't apply a previous recipient's phone and flat number to a different person at the same address.
-  const isOther =
-    isTyped(inputs.contactName) && details.contactName && details.contactName !== inputs.contactName.value;
-  for (const name of ["contactName", "phone", "instructions"]) {
-    const input = inputs[name];
-    if (!input || isTyped(input)) continue;
-    input.value = isOther ? "" : (details[name] ?? "");
-    input.dataset.suggested = input.value;
-  }
+  const isOther = isKept(inputs.contactName) && details.contactName && details.contactName !== inputs.contactName.value;
+  for (const name of ["contactName", "phone", "instructions"])
+    if (inputs[name] && !isKept(inputs[name])) suggest(inputs[name], isOther ? "" : (details[name] ?? ""));
 }
 
 /** Create an address field that only accepts a suggestion. Addresses close to the position `near` rank first. */

@@ -23,13 +23,13 @@ import {
   badge,
   button,
   choice,
-  choose,
   copyField,
   el,
   errorLine,
   factList,
   field,
   iconButton,
+  markChosen,
   openDialog,
   PHONE,
   toast,
@@ -198,7 +198,7 @@ class OrderForm {
   #priced = null;
   #placing = null;
   #pickupIsUsual = false;
-  #hasEntries = false;
+  #keepsContact = false;
   // The job kind whose fields are currently shown.
   #shownKind = "";
 
@@ -463,10 +463,11 @@ class OrderForm {
     this.#dialog = openDialog(this.repeat.series ? gettext("Edit recurring order") : title, form, "wide");
     if (order) {
       this.#fill(order);
+      // A repeated delivery's contact belongs to its address, and is replaced with it. Any other contact stays.
+      this.#keepsContact = Boolean(this.edit ?? this.repeat.series) || order.kind !== DELIVERY;
       this.#aimed = this.dropoff;
       submit.focus({ preventScroll: true });
     }
-    this.#guardEntries();
     this.#dialog.addEventListener("close", () => {
       clearTimeout(this.#timer);
       this.#map?.gl.remove();
@@ -490,21 +491,6 @@ class OrderForm {
     this.#draw();
   }
 
-  /** Ask before Escape, or a phone's back button, closes a form in which the user has entered something. */
-  #guardEntries() {
-    const askFirst = async (event) => {
-      if (!this.#hasEntries || event.defaultPrevented || !event.cancelable) return;
-      event.preventDefault();
-      if (await choose(gettext("Discard what you entered?"), [], { discard: gettext("Discard") })) this.#dialog.close();
-    };
-    this.#dialog.addEventListener("input", () => {
-      this.#hasEntries = true;
-    });
-    this.#dialog.addEventListener("cancel", askFirst);
-    // Browsers don't let a page prevent two "cancel" events in a row, so catch the key itself too.
-    this.#dialog.addEventListener("keydown", (event) => event.key === "Escape" && askFirst(event));
-  }
-
   // --- Places
 
   #addressField(label) {
@@ -512,7 +498,7 @@ class OrderForm {
     const stop = new AddressField(
       label,
       (details) => {
-        suggestDetails(stop === this.dropoff ? this.inputs : { instructions: stop.notes }, details);
+        suggestDetails(stop === this.dropoff ? this.inputs : { instructions: stop.notes }, details, this.#keepsContact);
         if (stop === this.pickup) this.#pickupIsUsual = false;
         this.#changed();
       },
@@ -574,7 +560,7 @@ class OrderForm {
     const stop = this.#aimed;
     const label = stop.isRough ? stop.place.label : "";
     const place = { position, label };
-    this.#hasEntries = true;
+    markChosen(stop.input);
     stop.set(place, stop.isRough);
     if (stop === this.pickup) this.#pickupIsUsual = false;
     this.#aimed = this.#stops.find((other) => !other.place) ?? stop;

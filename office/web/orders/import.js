@@ -113,6 +113,8 @@ function warningOf(row) {
     return gettext("Job #{number} has already been picked up.", { number: row.number });
   if (status === CANCELLED && isWithdrawn(row))
     return gettext("This order is still booked. If a courier already accepted it, a cancellation fee may apply.");
+  if (row.statusText && BEFORE_PICKUP.includes(row.jobState))
+    return gettext("This order is still booked, but the file now says “{status}”.", { status: row.statusText });
   if (status === MISSING)
     return gettext(
       "This order is no longer in the file. If a courier already accepted it, a cancellation fee may apply.",
@@ -173,6 +175,9 @@ class Import {
     this.pickup = new AddressField(gettext("Default pickup"), () => {
       if (this.pickup.place) this.#check();
     });
+    this.pickup.element.append(
+      el("small", { class: "quiet" }, gettext("Importing also saves this as the client’s usual pickup.")),
+    );
     const kinds = kindChoice(policy);
     this.kind = kinds.select;
     this.kindField = kinds.element;

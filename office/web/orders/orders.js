@@ -88,7 +88,6 @@ const contactOf = (job) => dropoffOf(job).details ?? job.stops[0].details ?? {};
 function priceOf(job) {
   // Use the quoted fare for open jobs, because a handover sets `money` before the fare has been charged.
   if (!ENDED.includes(job.state)) return moneyOf(job.fare.total);
-  if (!job.money) return "";
   return money(totalOf(job.money), market.currency);
 }
 
@@ -356,7 +355,12 @@ $("order-tools").prepend(
   seriesButton(clientId, load),
 );
 $("main").append(programSection(clientId));
-$("search").addEventListener("input", show);
+$("search").addEventListener("input", () => {
+  show();
+  if (endedCount === MAX_PAGE_SIZE) return;
+  endedCount = MAX_PAGE_SIZE; // search all the orders that the page can list
+  load();
+});
 $("more").addEventListener("click", () => {
   endedCount += PAGE;
   load();

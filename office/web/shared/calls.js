@@ -1,5 +1,6 @@
 // The client for the public API: unary requests, and streams that reconnect after a server restart.
 
+import { announce } from "/assets/shared/current.js";
 import { $, el } from "/assets/shared/elements.js";
 import { capital, useTimeZone } from "/assets/shared/formats.js";
 import { gettext, language } from "/assets/shared/language.js";
@@ -193,6 +194,7 @@ export function invalidFieldsOf(problem) {
 
 /** Return the label for a field path. */
 function labelOf(path) {
+  if (path === "compensation_minor_units") return gettext("Compensation");
   if (path.endsWith("minor_units")) return gettext("Amount");
   return capital(/(\w*)(\[\d+\])?$/.exec(path)[1].replaceAll("_", " "));
 }
@@ -249,6 +251,7 @@ export function showSimulated() {
 /** Show the connection status in the header bar. ``state`` is "live", "away" or "". */
 export function showConnection(state, text) {
   const status = $("connection");
+  if (status.className === "away" && state !== "away") announce("connection");
   if (status.textContent !== text) {
     status.className = state;
     status.textContent = text;

@@ -14,12 +14,47 @@ export const $ = (id) => /** @type {ElementsById[Id]} */ (document.getElementByI
  */
 export function el(tag, attributes = {}, ...children) {
   const made = document.createElement(tag);
+  if (made instanceof HTMLFormElement && !("novalidate" in attributes)) validateVisibleFields(made);
   for (const [name, value] of Object.entries(attributes)) {
     if (typeof value === "function") made.addEventListener(name.slice(2), value);
     else if (value !== false && value != null) made.setAttribute(name, value === true ? "" : value);
   }
   made.append(...children.filter((child) => child != null && child !== false));
   return made;
+}
+
+/** Return a form's first invalid control. Hidden ones don't count, because the user can't correct them. */
+export const findInvalid = (form) =>
+  [...form.elements].find((control) => !control.closest("[hidden]") && !control.checkValidity());
+
+/** @param {HTMLFormElement} form */
+function validateVisibleFields(form) {
+  form.noValidate = true;
+  form.addEventListener("submit", (event) => {
+    const invalid = findInvalid(form);
+    if (!invalid) return;
+    event.preventDefault();
+    event.stopImmediatePropagation();
+    invalid.closest("details")?.setAttribute("open", "");
+    invalid.reportValidity();
+  });
+}
+
+// The controls whose value the user has set.
+const chosen = new WeakSet();
+addEventListener("input", ({ target }) => chosen.add(target), { capture: true });
+
+/** Treat a control's value as the user's, although they have set it by other means, such as a click on a map. */
+export const markChosen = (control) => chosen.add(control);
+
+/** Return whether the user has set a control's value, and has not cleared it again. */
+export const isChosen = (control) => chosen.has(control) && Boolean(control.value);
+
+/** Set a control's value, unless the user has chosen one. */
+export function suggest(control, value) {
+  if (isChosen(control)) return;
+  chosen.delete(control);
+  control.value = value;
 }
 
 // SVG stroke paths on a 24 × 24 grid.
@@ -231,6 +266,16 @@ export function rememberFocus() {
 
 let dialogs = 0;
 
+/** Return whether closing a dialog would lose something that the user has entered in one of its forms. */
+const hasEntries = (dialog) =>
+  [...dialog.querySelectorAll("form :is(input:not([type=radio], [type=checkbox]), textarea, select)")].some(isChosen);
+
+/** Close a dialog at the user's request, but ask first if that would discard their entries. */
+export async function dismiss(dialog) {
+  if (!hasEntries(dialog) || (await choose(gettext("Discard what you entered?"), [], { discard: gettext("Discard") })))
+    dialog.close();
+}
+
 /** Open and return a modal dialog that is removed from the page when it closes. ``size`` is "narrow", "wide" or "". */
 export function openDialog(title, content, size = "") {
   const heading = el("h2", { id: `dialog-${++dialogs}`, tabindex: "-1" }, title);
@@ -241,10 +286,18 @@ export function openDialog(title, content, size = "") {
       "div",
       { class: "title" },
       heading,
-      iconButton("close", gettext("Close"), () => dialog.close()),
+      iconButton("close", gettext("Close"), () => dismiss(dialog)),
     ),
     ...[content].flat(),
   );
+  const askFirst = (event) => {
+    if (!hasEntries(dialog) || event.defaultPrevented || !event.cancelable) return;
+    event.preventDefault();
+    dismiss(dialog);
+  };
+  dialog.addEventListener("cancel", askFirst);
+  // Browsers don't let a page prevent two "cancel" events in a row, so catch the key itself too.
+  dialog.addEventListener("keydown", (event) => event.key === "Escape" && askFirst(event));
   document.body.append(dialog);
   dialog.addEventListener("close", rememberFocus());
   dialog.showModal();

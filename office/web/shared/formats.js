@@ -243,6 +243,8 @@ const KEEPERS = {
   GOODS_KEEPER_COURIER: [gettext("held until next shift"), "warn"],
   GOODS_KEEPER_DEPOT: [gettext("at the depot"), "warn"],
 };
+/** @type {[text: string, tone: string]} */
+const CALLED_OFF = [gettext("cancelled, goods going back"), "warn"];
 const OUTCOMES = {
   JOB_OUTCOME_RETURNED: [gettext("goods returned"), "warn"],
   JOB_OUTCOME_TAKEN_BACK: [gettext("delivery reversed"), "warn"],
@@ -253,8 +255,11 @@ const OUTCOMES = {
  * @param {api.Job} job
  * @returns {[text: string, tone: string]}
  */
-export const jobState = ({ state, outcome, kept }) =>
-  OUTCOMES[outcome] ?? KEEPERS[kept?.keeper] ?? JOB_STATES[state.replace("JOB_STATE_", "")];
+export function jobState({ state, outcome, kept, followUp }) {
+  const isCalledOff = followUp?.calledOffBy === "ACTOR_OPERATOR" && state === "JOB_STATE_PICKED_UP";
+  const usual = isCalledOff ? CALLED_OFF : JOB_STATES[state.replace("JOB_STATE_", "")];
+  return OUTCOMES[outcome] ?? KEEPERS[kept?.keeper] ?? usual;
+}
 
 /**
  * Return a sentence linking a reversed delivery and its replacement job, or undefined for any other job.

@@ -30,13 +30,6 @@ const REMAINDERS = {
 export const totalOf = ({ fareMinorUnits, expensesMinorUnits, tipMinorUnits, refundedMinorUnits }) =>
   sum([fareMinorUnits, expensesMinorUnits, tipMinorUnits].map(minorUnits)) - minorUnits(refundedMinorUnits);
 
-/**
- * Return whether a job has charges under review, so that its total may still rise.
- * @param {Partial<api.Job>} job
- */
-export const hasPendingCharges = ({ expenses = [], money: totals = {} }) =>
-  Boolean(minorUnits(totals.pendingFareMinorUnits)) || expenses.some(({ isPending }) => isPending);
-
 const withNote = (name, note) => el("span", {}, name, note && el("small", { class: "quiet" }, note));
 
 /** @param {api.PriceLine} line */
@@ -59,11 +52,13 @@ export function billOf({ state, fare, expenses = [], money: totals = {} }) {
   const lines = state === "JOB_STATE_COMPLETED" ? (fare.lines ?? []) : [];
   const charges = [
     ...lines.map((line) => ({ name: lineName(line), amount: minorUnits(line.minorUnits) })),
-    ...expenses.map(({ kind, minorUnits: units, isPending }) =>
-      isPending
-        ? { name: pendingName(EXPENSES[kind], minorUnits(units)), amount: 0n, isPending }
-        : { name: EXPENSES[kind], amount: minorUnits(units) },
-    ),
+    ...expenses
+      .filter(({ isDropped }) => !isDropped)
+      .map(({ kind, minorUnits: units, isPending }) =>
+        isPending
+          ? { name: pendingName(EXPENSES[kind], minorUnits(units)), amount: 0n, isPending }
+          : { name: EXPENSES[kind], amount: minorUnits(units) },
+      ),
   ];
   const later = [
     { name: pendingName(gettext("Not charged yet"), pendingFare), amount: -pendingFare },
@@ -95,6 +90,10 @@ export function billOf({ state, fare, expenses = [], money: totals = {} }) {
 export const findSafetyTag = (ratings) =>
   ratings?.exclusions?.tags?.find(({ cause }) => cause === "EXCLUSION_CAUSE_SAFETY_REPORT")?.tag;
 
+/** Return what to tell the author of a rating from `ratingForm`, once it has been sent. */
+export const thanksFor = ({ tags = undefined }) =>
+  tags ? gettext("Thank you. A reviewer will read your report.") : gettext("Thank you for your rating.");
+
 /**
  * Create the rating form. The comment field and the submit button appear once a star rating is selected.
  * @param {(rating: { stars: number, comment: string, tags?: string[] }) => Promise<unknown>} send
@@ -109,7 +108,8 @@ export function ratingForm(send, safetyTag, isReport = false) {
     "div",
     { class: "stack", hidden: !isReport },
     field(gettext("Comment (optional)"), comment),
-    safetyTag && el("label", { class: "check" }, unsafe, gettext("Report a safety problem to a reviewer")),
+    safetyTag &&
+      el("label", { class: "check", hidden: isReport }, unsafe, gettext("Report a safety problem to a reviewer")),
     safetyTag &&
       el(
         "p",
@@ -119,7 +119,7 @@ export function ratingForm(send, safetyTag, isReport = false) {
         ),
       ),
     error,
-    el("button", { class: "primary large" }, gettext("Send rating")),
+    el("button", { class: "primary large" }, isReport ? gettext("Send report") : gettext("Send rating")),
   );
   let stars = 0;
   const star = (count) => {

@@ -1,15 +1,17 @@
 // The tracking page, which shows one job's location and ETA, and then asks for a rating. No sign-in is required.
 import { readResponse, showConnection, showSimulated, unreachableError } from "/assets/shared/calls.js";
-import { $, el, icon, phoneLink, showItems } from "/assets/shared/elements.js";
+import { $, button, el, icon, openDialog, phoneLink, showItems } from "/assets/shared/elements.js";
 import { circleAround } from "/assets/shared/extent.js";
 import { capital, epoch, minutes, placeName, shortTime, useTimeZone, vehicleName } from "/assets/shared/formats.js";
 import { addMenu } from "/assets/shared/frame.js";
 import { gettext, language, ngettext } from "/assets/shared/language.js";
 import { StreetMap } from "/assets/shared/map.js";
 import { market, moneyOf } from "/assets/shared/money.js";
-import { billOf, describeVehicle, hasPendingCharges, ratingForm } from "/assets/shared/ride.js";
+import { billOf, describeVehicle, ratingForm, thanksFor } from "/assets/shared/ride.js";
 
 const EVERY_MS = 5000;
+// Tolls, tips and refunds can still change a completed job's bill.
+const AFTER_END_MS = 20_000;
 const PATIENCE_MS = 15_000;
 // A position with an accuracy radius larger than this is shown as approximate.
 const COARSE_M = 100;
@@ -205,6 +207,7 @@ function show(job) {
   $("code").firstElementChild.textContent = words.code;
   $("code").lastElementChild.textContent = job.dropoffCode?.replace(/^.../, "$& ") ?? "";
   $("rating").hidden = !job.canRate;
+  $("report").hidden = !job.canReport;
   const bill = job.fare && billOf(job);
   $("bill").hidden = !bill;
   $("bill").replaceChildren(bill ?? "");
@@ -232,10 +235,14 @@ function showFacts(job, words) {
 }
 
 async function rate(rating) {
-  show(await track(rating));
-  write("thanks", gettext("Thank you for your rating."));
+  show(await track({ stars: rating.stars, comment: rating.comment, isSafetyReport: Boolean(rating.tags) }));
+  document.querySelector("dialog")?.close();
+  write("thanks", thanksFor(rating));
   $("thanks").focus();
 }
+
+const REPORT = gettext("Report a safety problem");
+const openReport = () => openDialog(REPORT, ratingForm(rate, "safety", true), "narrow");
 
 function showExpired() {
   $("sender").textContent = gettext("Track your order");
@@ -256,15 +263,14 @@ function showExpired() {
   );
 }
 
-/** Poll the job until its state and its bill are final. Polling pauses while the page is hidden. */
+/** Poll the job until the link expires. Polling pauses while the page is hidden. */
 async function follow() {
-  for (;;) {
+  for (let pauseMs = EVERY_MS; ;) {
     try {
       const job = await track();
       showConnection("", "");
       show(job);
-      // An operator can still revive a job that ended in any other way, or accept a late report for it.
-      if (stateOf(job) === "COMPLETED" && !hasPendingCharges(job)) return;
+      pauseMs = stateOf(job) === "COMPLETED" ? AFTER_END_MS : EVERY_MS;
     } catch (problem) {
       if ([400, 404].includes(problem.status)) {
         showExpired();
@@ -273,7 +279,7 @@ async function follow() {
       showConnection("away", gettext("reconnecting…"));
     }
     await new Promise((resolve) => {
-      setTimeout(resolve, EVERY_MS);
+      setTimeout(resolve, pauseMs);
     });
     if (document.hidden)
       await new Promise((resolve) => {
@@ -285,4 +291,5 @@ async function follow() {
 addEventListener("hashchange", () => location.reload());
 addMenu();
 $("rating").append(ratingForm(rate));
+$("report").append(button(REPORT, openReport, { icon: "alert", class: "plain" }));
 follow();

@@ -92,6 +92,7 @@ class OverviewSources:
     last_round: LastRound
     sessions: Sessions
     list_paused_webhooks: Callable[[], Mapping[str, int]]
+    get_ledger_sequence: Callable[[], int]
     quarantines: tuple[Quarantine, ...]
 
 

@@ -110,7 +110,7 @@ def _finish_job(job: pb.Job, recipient: Recipient) -> None:
     _add_codes(job, recipient)
     job.cash.extend(list_cash_due(job))
     if recipient.market is not None:
-        queries.mark_pending_charges(recipient.market, job)
+        queries.finish_bill(recipient.market, job)
 
 
 def _add_client(job: pb.Job, recipient: Recipient) -> None:

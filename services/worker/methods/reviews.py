@@ -11,7 +11,9 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.safety_reports import redact_reviews
 from dispatcher.core.times import timestamp_us
 from dispatcher.explain.decisions import explain
+from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.reviews import describe_as_decided, describe_option, describe_outcome
+from dispatcher.explain.timeline.entries import build_timeline_entry
 from dispatcher.languages import Language
 from dispatcher.languages.reasons import write_sentences
 from dispatcher.log import lookups
@@ -24,6 +26,7 @@ from services.worker.host.market_runtime import MarketRuntime
 from services.worker.methods.page_tokens import TimeKey, page_by_sequence, page_by_time
 from services.worker.methods.writes import build_command
 
+ENDING_EVENTS = ("job_released", "job_failed", "job_cancelled", "job_handed_over")
 MAX_CLOSED_REVIEWS = 10
 
 # Each market's periods for contesting a decision, with the policy version up to which they were read.
@@ -128,6 +131,12 @@ async def fetch_evidence(runtime: MarketRuntime, review: pb.Review, language: La
     for closed in await lookups.list_closed_reviews(pool, runtime.market_id, review.subject_id, MAX_CLOSED_REVIEWS):
         write_sentences(closed, language)
         response.closed_reviews.add(review=closed, sentence=describe_outcome(closed, language))
+
+    if review.job_id and holds_money(review):
+        narrator = Narrator(runtime.market, language, None)
+        events = await lookups.fetch_history(pool, runtime.market_id, review.job_id, FROM_THE_END, None, of_job=True)
+        endings = (event for event in reversed(events) if event.WhichOneof("body") in ENDING_EVENTS)
+        response.endings.extend(build_timeline_entry(event, narrator, None).sentence for event in endings)
 
     found = await lookups.get_decision(pool, runtime.market_id, review.decision_id, review.subject_id)
     policy = queries.policy(runtime.market)

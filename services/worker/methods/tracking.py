@@ -4,7 +4,7 @@ import hmac
 
 from google.protobuf.field_mask_pb2 import FieldMask
 
-from dispatcher.core.commands import Command
+from dispatcher.core.commands import Command, ReportFromLink
 from dispatcher.core.errors import NotFound, WrongState
 from dispatcher.core.ids import PSEUDONYM, build_link_secret, parse_link_job_id, parse_link_version
 from dispatcher.core.messages import copy_message
@@ -78,7 +78,7 @@ class Tracker:
         self._availability = availability
 
     async def track(self, request: pb.TrackingRequest, language: Language = ENGLISH) -> pb.Tracking:
-        """Return the tracking view of a link's job, first submitting the rating if the request contains one.
+        """Return the tracking view of a link's job, first submitting the request's rating or report, if any.
 
         Raises:
             NotFound: The link is invalid, has expired or has been replaced.
@@ -105,9 +105,9 @@ class Tracker:
         if not _is_trackable(job, runtime.clock.now()):
             raise _not_found_error()
 
-        # A link cannot report a safety problem, so it must not use up the client's rating of an unfinished job.
+        # A link must not use up the client's rating of an unfinished job.
         is_completed = job.state == lifecycle.COMPLETED
-        if request.stars and not is_completed:
+        if request.stars and not (is_completed or request.is_safety_report):
             raise WrongState("JOB_STATE", "only a completed job can be rated from its tracking link")
 
         rating = pb.RateJobRequest(
@@ -126,9 +126,13 @@ class Tracker:
 
             tracking = self._build_tracking(market, latest_job)
             tracking.can_rate = is_completed and bool(market.dry_run(command, runtime.clock.now()))
+            tracking.can_report = queries.can_report_from_link(market, latest_job, runtime.clock.now())
             write_sentences(tracking, language)
             return tracking
 
+        if request.is_safety_report:
+            report = ReportFromLink(job_id=job_id, stars=request.stars, comment=request.comment)
+            return await runtime.submit(Command(report), view)
         if request.stars:
             return await runtime.submit(command, view)
         return await runtime.read(view)
@@ -224,7 +228,7 @@ def _does_rider_pay(job: pb.Job, client_name: str) -> bool:
 
 def _add_bill(tracking: pb.Tracking, market: Market, job: pb.Job) -> None:
     job = copy_message(job)
-    queries.mark_pending_charges(market, job)
+    queries.finish_bill(market, job)
 
     tracking.fare.CopyFrom(job.fare)
     tracking.fare.total.digits = get_currency_digits(job.fare.total.currency_code)
@@ -296,7 +300,7 @@ def _add_times(tracking: pb.Tracking, job: pb.Job, forecast: Forecast, eta_us: i
         start_us = max(timestamp_us(job.place_time), timestamp_us(job.queue_time))
         total_us = max(median_us - start_us, 1)
         share = min((expected_us - now_us) / total_us, 1)
-    elif median_us > now_us:
+    elif median_us > now_us and (job.goods != PARCEL or job.state in lifecycle.HELD):  # a parcel waits for a tour
         expected_us = median_us
     else:
         return

@@ -10,6 +10,7 @@ from datetime import tzinfo
 
 from dispatcher.core.events import Use, get_bodies_for
 from dispatcher.core.exhaustive import require_exhaustive
+from dispatcher.core.money import format_money, get_currency_digits
 from dispatcher.core.redaction import Erased, redact_record
 from dispatcher.core.safety_reports import is_hidden_report
 from dispatcher.core.times import SECOND, timestamp_us
@@ -189,6 +190,14 @@ def _review_decided(body: pb.ReviewDecided) -> CourierMessage:
     return review.subject_id, Message(notice=notice)
 
 
+def _tip_added(body: pb.TipAdded) -> CourierMessage:
+    job, currency = body.job, body.postings.currency_code
+    amount = sum_earnings(body.postings, job.courier_id)
+    tip = pb.Money(minor_units=amount, currency_code=currency, digits=get_currency_digits(currency))
+    text = f"You got a tip of {format_money(amount, currency)} for job {job.job_id}."
+    return job.courier_id, Message(notice=pb.Notice(text=text, job_id=job.job_id, tip=tip))
+
+
 def _nudge(body: pb.NudgeSent) -> CourierMessage:
     if is_advice(body.nudge):  # already returned in the response to the courier's request
         return None
@@ -236,6 +245,7 @@ _MESSAGES: dict[str, Callable[..., CourierMessage]] = require_exhaustive(
         "rating_revised": _rating_revised,
         "progress_flagged": _progress_flagged,
         "review_decided": _review_decided,
+        "tip_added": _tip_added,
         "nudge_sent": _nudge,
         "courier_offline": _offline,
         "operator_acted": _operator_acted,

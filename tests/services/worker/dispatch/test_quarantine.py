@@ -103,8 +103,14 @@ def test_every_kind_of_item_has_a_sentence() -> None:
         assert sentence.endswith(f"incident {incident.incident_id} in the server log.")
 
 
-# Commands of the market itself.
-OF_NOBODY = (commands.CheckDue, commands.ObserveQueues, commands.CompleteErasure, commands.RepeatSignOuts)
+# Commands of the market itself, or of whoever has a link.
+OF_NOBODY = (
+    commands.CheckDue,
+    commands.ObserveQueues,
+    commands.CompleteErasure,
+    commands.RepeatSignOuts,
+    commands.ReportFromLink,
+)
 
 
 @pytest.mark.parametrize("kind", [kind for kind in RULES if kind not in OF_NOBODY])

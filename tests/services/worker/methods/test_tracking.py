@@ -11,7 +11,9 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import NotFound, WrongState
 from dispatcher.core.messages import get_descriptor, walk_fields
 from dispatcher.core.redaction.people import PERSON_ID_FIELDS
+from dispatcher.core.safety_reports import redact_reviews
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
+from dispatcher.log.feed_events import FeedRedaction
 from dispatcher.market import queries
 from dispatcher.market.job_model.stops import DROPOFF_ID
 from geo.units import to_e7
@@ -21,6 +23,7 @@ from services.worker.methods.availability import AvailabilityByArea
 from services.worker.methods.tracking import LINK_LIFETIME_US, Tracker, derive_link_secret, fetch_link_secret
 from tests.support.hosting import market_host
 from tests.support.kit import intervention, spec, stop
+from tests.support.logs import violations
 from tests.support.stream import go_online
 
 HOME = (48.8012, 2.3012)
@@ -69,6 +72,14 @@ class Delivery:
 
     def wait(self, duration_us: int) -> None:
         self.host.clock.not_before(self.host.clock.now() + duration_us)
+
+    async def report(self, comment: str) -> pb.Tracking:
+        secret = derive_link_secret(self.host.market, "job")
+        tracking = await self._tracker.track(
+            pb.TrackingRequest(secret=secret, stars=1, comment=comment, is_safety_report=True)
+        )
+        tracking.ClearField("time")
+        return tracking
 
     async def track(self, job_id: str = "job", secret: str = "", stars: int = 0) -> pb.Tracking:
         request = pb.TrackingRequest(secret=secret or derive_link_secret(self.host.market, job_id), stars=stars)
@@ -422,3 +433,43 @@ async def test_a_link_leads_to_a_replacement_job_only_while_it_is_for_the_same_r
             await delivery.track(secret=ended)
     assert await fetch_link(delivery) == await fetch_link(delivery, replacement.job_id)
     assert (await delivery.track(secret=await fetch_link(delivery))).number == replacement.number
+
+
+# --- Every state
+
+
+async def test_a_parcel_without_a_courier_has_a_deadline_but_no_arrival_time(delivery) -> None:
+    await delivery.place(goods=pb.GOODS_PARCEL)
+    waiting = await delivery.track()
+    await delivery.pick_up()
+    assert (waiting.HasField("expected_time"), waiting.HasField("promise_time")) == (False, True)
+    assert (await delivery.track()).HasField("expected_time")
+
+
+async def test_a_links_reports_share_one_hidden_review_and_leave_no_trace_on_the_link(pool) -> None:
+    host = market_host(pool, chosen=policy.load("city"))
+    await host.start()
+    ride = Delivery(host)
+    await ride.place(kind=RIDE)
+    await ride.assign()
+    assert not (await ride.track()).can_report
+    with pytest.raises(WrongState):
+        await ride.report("too early")
+    await ride.step(pb.PROGRESS_STEP_PICKED_UP)
+    await ride.step(pb.PROGRESS_STEP_COMPLETED)
+    before = await ride.track()
+    before.ClearField("time")
+
+    views = [await ride.report(f"swerved {number}") for number in (1, 1, 2, 3, 4, 5, 6)]
+    own_report = pb.RateJobRequest(job_id="job", rater=pb.ACTOR_CLIENT, rater_id="ann", stars=1, tags=["safety"])
+    await ride.do(Command(own_report))
+    events = [event async for event in host.database.store.read()]
+    from_link, from_client = queries.reviews(host.market).values()
+    await host.stop()
+
+    assert (before.can_report, before.can_rate, views) == (True, True, [before] * 7)
+    assert from_link.rating.comment.split("\n\n") == [f"swerved {number}" for number in range(1, 6)]
+    assert (from_link.subject_id, from_link.rating.rater_id, from_client.rating.rater_id) == ("bo", "", "ann")
+    assert list(redact_reviews([from_link], ["bo"])) == violations(events) == []
+    feed = FeedRedaction(b"secret", 3)
+    assert not any(text in str(feed.redact(event)) for event in events for text in ("swerved", from_link.review_id))

@@ -131,6 +131,10 @@ async def test_a_courier_learns_why_a_nearby_job_was_not_offered(jobs, transpare
         request = pb.ExplainNoOfferRequest(courier_id=courier_id, job_id=placed.job_id)
         return await transparency.ExplainNoOffer(request, metadata=caller("courier", courier_id), timeout=60)
 
+    unnamed = pb.ExplainNoOfferRequest(courier_id=bike.courier_id)
+    latest = await transparency.ExplainNoOffer(unnamed, metadata=caller("courier", bike.courier_id), timeout=60)
+    assert latest == pb.ExplainNoOfferResponse(sentence=(await why(bike.courier_id)).sentence)
+
     answers = [await why(courier.courier_id) for courier in (far, bike, near)]
     for answer in answers:
         assert answer.rounds_in_all == len(answer.rounds) >= 1
