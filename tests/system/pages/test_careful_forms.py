@@ -370,7 +370,7 @@ async def test_every_form_asks_before_escape_discards_what_was_typed(scene: Scen
     await scene.desk.open(page, f"?job={booking.job_id}")
     for name in ("New order", "Invite"):
         await check(name)
-    for action in ("Edit", "Cancel job"):
+    for action in ("Edit", "Cancel the job"):
         await act(page, action)
         await check_open_form()
     await page.get_by_role("link", name="Policy").click()
@@ -388,7 +388,7 @@ async def test_every_form_asks_before_escape_discards_what_was_typed(scene: Scen
 async def test_a_common_reason_keeps_the_chosen_fault(scene: Scene):
     job = await scene.order(pickup_after=LATER)
     await scene.desk.open(scene.page, f"?job={job.job_id}")
-    fault = (await act(scene.page, "Cancel job")).get_by_label("Who is at fault?")
+    fault = (await act(scene.page, "Cancel the job")).get_by_label("Who is at fault?")
     await fault.select_option("FAULT_NOBODY")
     await scene.press("Requested by the client")
     await expect(fault).to_have_value("FAULT_NOBODY")
