@@ -47,14 +47,14 @@ test-system:
 
 # test-servers leaves out the web pages.
 test-servers: EXCEPT := tests/system/pages
-test-system-parallel test-servers: setup $(VENV)/.nats
+test-system-parallel test-servers: setup $(VENV)/.nats $(VENV)/.maplibre
 	$(PYTEST) --durations=30 tests/system $(addprefix --ignore=,$(SLOW) $(ALONE) $(EXCEPT))
 
 test-system-alone: setup $(VENV)/.nats
 	$(PYTEST) --durations=5 -n 0 $(ALONE)
 
 # Run only the system tests of the web pages.
-test-pages: setup
+test-pages: setup $(VENV)/.maplibre
 	$(PYTEST) --durations=30 tests/system/pages
 
 # Run everything that CI omits: fresh seeds, the largest inputs, Ray, VROOM and calibration. Do this before a release.
@@ -116,6 +116,10 @@ $(VENV)/.nats: | $(VENV)/.ready
 	@$(VENV)/bin/gig nats install >/dev/null || $(VENV)/bin/gig nats find
 	@touch $@
 
+$(VENV)/.maplibre: services/local/maplibre.py | $(VENV)/.ready
+	@$(VENV)/bin/gig maplibre install >/dev/null
+	@touch $@
+
 $(VENV)/.web-tools: .ci/web-tools/package.json .ci/web-tools/package-lock.json | $(VENV)/.uv
 	@echo "Installing Biome and TypeScript into $(VENV), to check JavaScript and CSS."
 	@cp -R .ci/web-tools $(VENV)
@@ -171,11 +175,12 @@ check-wheel: setup
 	.ci/wheel
 
 # Scan the locked dependencies for known vulnerabilities. Requires access to the vulnerability database.
-audit: $(VENV)/.uv
+audit: setup
 	$(VENV)/bin/python -m venv --without-pip .venv-audit
 	$(UV) pip install --quiet --python .venv-audit --require-hashes --no-deps -r locks/audit.lock
 	.venv-audit/bin/pip-audit --strict --progress-spinner off --require-hashes --disable-pip -r locks/dev.lock \
 		-r locks/system.lock
+	$(VENV)/bin/python .ci/audit_javascript.py
 
 # Write the lock files. To move to the latest releases, run: make lock UPGRADE=--upgrade
 lock: $(VENV)/.uv

@@ -1,7 +1,6 @@
 // The libraries that the pages load on demand. Their Python packages contain no types.
 // biome-ignore-start lint/suspicious/noExplicitAny: see above
 declare var Plotly: any;
-declare var maplibregl: any;
 // biome-ignore-end lint/suspicious/noExplicitAny: see above
 
 // All selectors of the pages match HTML elements.

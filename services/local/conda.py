@@ -7,14 +7,10 @@ from importlib.util import find_spec
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from services.local.installations import move_into_place
+from services.local.installations import InstallationFailed, move_into_place
 from services.runtime.process_pool import ProcessPool
 
 CONDA_CHANNEL = "conda-forge"
-
-
-class InstallationFailed(RuntimeError):
-    """A package could not be installed."""
 
 
 async def install_package(name: str, versions: str, install_root: Path, channel: str) -> Path:

@@ -1,12 +1,16 @@
-"""Locate the nats-server executable."""
+"""Locate or install the nats-server executable."""
 
-import re
 import shutil
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from services.local.installations import get_installation_folder, list_newest_first, parse_version
+from services.local.debian import MIRROR, install_program
+from services.local.installations import (
+    InstallationFailed,
+    get_installation_folder,
+    list_newest_first,
+    read_version,
+)
 from services.runtime.nats import NatsError
 
 PROGRAM = "nats-server"
@@ -40,20 +44,12 @@ def _find_candidates() -> Iterator[Path]:
         yield Path(program)
     if (program := shutil.which(PROGRAM, path=str(SYSTEM))) is not None:
         yield Path(program)
-    yield from list_installed_programs()
+    yield from list_newest_first(INSTALLED, PROGRAM)
 
 
-def list_installed_programs() -> list[Path]:
-    """Return the executables installed by `gig nats install`, newest version first."""
-    return list_newest_first(INSTALLED, PROGRAM)
-
-
-def read_version(program: Path) -> tuple[int, ...]:
-    """Return an executable's version as a tuple of integers, or an empty tuple if it fails to run."""
+def install_nats(mirror: str = MIRROR, update: bool = False) -> Path:
+    """Install nats-server from a Debian mirror if necessary, and return its path. Raises NatsError."""
     try:
-        result = subprocess.run([program, "--version"], capture_output=True, text=True, check=False)
-    except OSError:
-        return ()
-
-    match = re.search(r"v(\d+(\.\d+)+)", result.stdout)
-    return parse_version(match[1]) if match else ()
+        return install_program(PROGRAM, MIN_VERSION, INSTALLED, mirror, update=update)
+    except InstallationFailed as error:
+        raise NatsError(str(error)) from None

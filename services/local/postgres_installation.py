@@ -3,7 +3,8 @@
 import asyncio
 from pathlib import Path
 
-from services.local.conda import CONDA_CHANNEL, InstallationFailed, install_package
+from services.local.conda import CONDA_CHANNEL, install_package
+from services.local.installations import InstallationFailed
 from services.local.postgres import EmbeddedPostgresError, SystemUser
 from services.local.postgres_programs import INSTALLED
 

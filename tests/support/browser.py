@@ -53,7 +53,7 @@ RULES: dict[Literal["dark", "light"], list[str]] = {
     "light": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"],
 }
 # Most of the CPU time of a page goes into drawing its map and its charts.
-LARGE_LIBRARIES = ["*/maplibre-gl.js", "*/plotly.min.js"]
+LARGE_LIBRARIES = ["*/maplibre-gl.mjs*", "*/plotly.min.js"]
 PHONE = {"width": 390, "height": 800}
 # The id of a job, offer or review, or one that the desk has made for a person. Links may contain them.
 INTERNAL_ID = re.compile(r"(?<![\w/#=.-])[a-z][a-z\d-]*-(?:[a-z2-7]{16}|[\da-f]{6})(?![\w-]|\.\w)")

@@ -14,7 +14,6 @@ from functools import partial
 from typing import Any
 
 import numpy as np
-from hdrh.histogram import HdrHistogram
 
 from dispatcher.core.formatting import pluralise
 from dispatcher.core.times import DAY_US, SECOND
@@ -39,9 +38,6 @@ from services.runtime.progress import ProgressCallback, ignore_progress
 
 # --- Latencies
 
-# The range of values that a histogram can record.
-MIN_LATENCY_US = 1
-MAX_LATENCY_US = 120_000_000
 # Histogram precision, in significant digits.
 DIGITS = 3
 PERCENTILES = (50.0, 90.0, 99.0, 99.9)
@@ -55,10 +51,6 @@ SERVER_ERRORS = frozenset(
 )
 
 
-def _new_histogram() -> Any:
-    return HdrHistogram(MIN_LATENCY_US, MAX_LATENCY_US, DIGITS)
-
-
 @dataclass(slots=True)
 class MethodTally:
     """Statistics for one RPC method.
@@ -70,8 +62,8 @@ class MethodTally:
 
     calls: int = 0
     errors: Counter[str] = field(default_factory=Counter)
-    latency: Any = field(default_factory=_new_histogram)
-    late: Any = field(default_factory=_new_histogram)
+    latency: Counter[int] = field(default_factory=Counter)
+    late: Counter[int] = field(default_factory=Counter)
 
 
 @dataclass(slots=True)
@@ -84,8 +76,8 @@ class Latencies:
         """Record a response that has just arrived."""
         tally = self._count_call(method)
         now = time.monotonic()
-        tally.latency.record_value(_to_histogram_us(now - due))
-        tally.late.record_value(_to_histogram_us(sent - due))
+        tally.latency[_to_histogram_us(now - due)] += 1
+        tally.late[_to_histogram_us(sent - due)] += 1
 
     def record_failure(self, method: str, code: str) -> None:
         """Record a request that failed with the given status code."""
@@ -119,14 +111,11 @@ class Latencies:
 
     def get_generator_delay_ms(self) -> float:
         """Return the generator's p99 send delay across all methods."""
-        delays = _new_histogram()
-        for tally in self.methods.values():
-            delays.add(tally.late)
-        return float(delays.get_value_at_percentile(99.0) / 1000)
+        return _find_percentile_ms(sum((tally.late for tally in self.methods.values()), Counter()), 99.0)
 
-    def encode_histograms(self) -> dict[str, str]:
-        """Encode each latency histogram in HdrHistogram's compressed format, which its tools can read and merge."""
-        return {name: tally.latency.encode().decode() for name, tally in sorted(self.methods.items())}
+    def list_histograms(self) -> dict[str, list[tuple[int, int]]]:
+        """Return each method's latencies as (microseconds, number of responses), which can be added up across runs."""
+        return {name: sorted(tally.latency.items()) for name, tally in sorted(self.methods.items())}
 
     def _count_call(self, method: str) -> MethodTally:
         if method not in self.methods:
@@ -139,16 +128,23 @@ class Latencies:
 
 def _summarise_method(tally: MethodTally) -> dict[str, Any]:
     summary: dict[str, Any] = {"calls": tally.calls, "errors": dict(tally.errors)}
-    if tally.latency.get_total_count():
+    if tally.latency:
         for percentile in PERCENTILES:
-            summary[f"p{percentile:g}_ms"] = tally.latency.get_value_at_percentile(percentile) / 1000
-        summary["max_ms"] = tally.latency.get_max_value() / 1000
-        summary["late_p99_ms"] = tally.late.get_value_at_percentile(99.0) / 1000
+            summary[f"p{percentile:g}_ms"] = _find_percentile_ms(tally.latency, percentile)
+        summary["max_ms"] = max(tally.latency) / 1000
+        summary["late_p99_ms"] = _find_percentile_ms(tally.late, 99.0)
     return summary
 
 
 def _to_histogram_us(seconds: float) -> int:
-    return min(max(round(seconds * 1e6), MIN_LATENCY_US), MAX_LATENCY_US)
+    microseconds = max(round(seconds * 1e6), 1)
+    return round(microseconds, DIGITS - len(str(microseconds)))
+
+
+def _find_percentile_ms(histogram: Counter[int], percentile: float) -> float:
+    if not histogram:
+        return 0.0
+    return float(np.percentile([*histogram], percentile, weights=[*histogram.values()], method="inverted_cdf")) / 1000
 
 
 # --- A trace as a city

@@ -61,7 +61,7 @@ def summarise_run(plan: LoadPlan, result: LoadResult, violations: list[str] | No
         "generator_late_p99_ms": latencies.get_generator_delay_ms(),
         "server": result.usage,
         "violations": violations,
-        "histograms": latencies.encode_histograms(),
+        "histograms": latencies.list_histograms(),
     }
 
 

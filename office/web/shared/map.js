@@ -14,6 +14,24 @@ const PIN_SPACING = 32;
 const CONTROLS_MARGIN = 80;
 const GOLDEN_ANGLE = Math.PI * (3 - Math.sqrt(5));
 let library = null;
+let attempts = 0;
+// The library's exports, once it has loaded. There are none if the server has not installed it.
+let maplibregl = null;
+
+async function loadLibrary() {
+  // A browser remembers a failed import, so each attempt needs its own address.
+  const script = `/assets/maplibre/maplibre-gl.mjs${attempts++ ? `?attempt=${attempts}` : ""}`;
+  [maplibregl] = await Promise.all([
+    import(script),
+    loaded("link", { rel: "stylesheet", href: "/assets/maplibre/maplibre-gl.css" }),
+  ]);
+}
+
+function explainMissingMap() {
+  if (!library) return gettext("The map couldn’t be loaded.");
+  if (maplibregl.Map) return gettext("This browser can’t display the map.");
+  return gettext("Maps aren’t installed on this server. Its operator can add them with “gig maplibre install”.");
+}
 
 /** Return whether the library has loaded or is loading. If not, opening a map tries to load it. */
 export const hasMapLibrary = () => library !== null;
@@ -49,10 +67,7 @@ export class StreetMap {
 
   /** Create a map in ``container``, or resolve to null if the browser cannot. ``label`` is its accessible name. */
   static async open(container, label) {
-    library ??= Promise.all([
-      loaded("link", { rel: "stylesheet", href: "/assets/maplibre-gl.css" }),
-      loaded("script", { src: "/assets/maplibre-gl.js" }),
-    ]).catch((problem) => {
+    library ??= loadLibrary().catch((problem) => {
       library = null; // the next map tries again
       throw problem;
     });
@@ -84,8 +99,7 @@ export class StreetMap {
       return new StreetMap(gl, base);
     } catch (problem) {
       console.warn(problem.message);
-      const text = library ? gettext("This browser can’t display the map.") : gettext("The map couldn’t be loaded.");
-      container.replaceChildren(el("p", { class: "empty" }, text));
+      container.replaceChildren(el("p", { class: "empty" }, explainMissingMap()));
       return null;
     }
   }

@@ -158,7 +158,7 @@ function labelImage(text) {
 
 /** Render each label on demand as an image, using the device's fonts. Image IDs have the form theme/text. */
 export function drawLabels(gl) {
-  gl.on("styleimagemissing", ({ id }) => {
+  gl.setMissingStyleImageResolver((id) => {
     if (!gl.hasImage(id)) gl.addImage(id, labelImage(id.slice(id.indexOf("/") + 1) || " "), { pixelRatio: SCALE });
   });
 }

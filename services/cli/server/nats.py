@@ -5,8 +5,8 @@ from typing import Annotated
 import typer
 
 from services.cli.failures import exit_on_error
-from services.local.nats_installation import MIRROR, install_nats
-from services.local.nats_programs import find_nats_server
+from services.local.debian import MIRROR
+from services.local.nats_programs import find_nats_server, install_nats
 
 nats_app = typer.Typer(help="Install or locate the NATS server used by clusters.", no_args_is_help=True)
 

@@ -11,7 +11,7 @@ import typer
 from dispatcher.core.urls import redact_url
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, exit_on_error, fail
-from services.local.conda import InstallationFailed
+from services.local.installations import InstallationFailed
 from services.metrics import prometheus
 from services.runtime import logs
 from services.runtime.process import stop_event

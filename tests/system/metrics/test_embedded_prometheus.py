@@ -4,7 +4,6 @@ import asyncio
 import logging
 import os
 import signal
-import sys
 import time
 import urllib.request
 from collections.abc import AsyncIterator
@@ -140,10 +139,10 @@ async def test_a_simulation_has_no_metrics_until_its_warm_up_ends() -> None:
 
 @pytest.fixture
 def bare_machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Hide each Prometheus, and name a channel that does not exist. Return the folder for installations."""
+    """Hide each Prometheus, and name a mirror that does not exist. Return the folder for installations."""
     monkeypatch.setenv("PATH", str(tmp_path / "nothing"))
     monkeypatch.setattr(prometheus, "INSTALLED", tmp_path)
-    monkeypatch.setattr(prometheus, "CONDA_CHANNEL", (tmp_path / "nothing").as_uri())
+    monkeypatch.setattr(prometheus, "MIRROR", (tmp_path / "nothing").as_uri())
     return tmp_path
 
 
@@ -165,16 +164,10 @@ async def keep_running(folder: Path, status: PrometheusStatus) -> AsyncIterator[
         await end_tasks([task])
 
 
-@pytest.mark.parametrize("has_extra", [True, False])
-async def test_a_failed_installation_is_reported_and_leaves_nothing(
-    bare_machine: Path, monkeypatch: pytest.MonkeyPatch, has_extra: bool
-) -> None:
-    if not has_extra:
-        monkeypatch.setitem(sys.modules, "rattler", None)
-
+async def test_a_failed_installation_is_reported_and_leaves_nothing(bare_machine: Path) -> None:
     status = PrometheusStatus("http://127.0.0.1:1")
     async with keep_running(bare_machine, status) as warnings:
-        assert "cannot install Prometheus" in (await warnings.get()).message
+        assert "cannot install prometheus" in (await warnings.get()).message
         assert status == PrometheusStatus("", NoPrometheus.CANNOT_INSTALL)
     assert list(bare_machine.iterdir()) == []
 
@@ -184,7 +177,8 @@ async def test_a_prometheus_that_keeps_failing_starts_ever_more_rarely(
     bare_machine: Path, monkeypatch: pytest.MonkeyPatch, mode: int, cause: str
 ) -> None:
     monkeypatch.setattr(prometheus, "RESTART_PAUSE_S", 0.01)
-    program = bare_machine / "2.34.0/bin/prometheus"
+    program = bare_machine / "nothing/prometheus"
+    monkeypatch.setattr(prometheus.shutil, "which", lambda _name: str(program))
     program.parent.mkdir(parents=True)
     program.write_text("#!/bin/sh\necho disk full\nexit 1\n", "utf-8")
     program.chmod(mode)

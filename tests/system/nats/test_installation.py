@@ -16,8 +16,8 @@ import pytest
 from typer.testing import CliRunner
 
 from services.cli.main import app
-from services.local import nats_installation, nats_programs
-from services.local.nats_installation import install_nats
+from services.local import debian, nats_programs
+from services.local.nats_programs import install_nats
 from services.runtime.nats import NatsError
 
 
@@ -67,9 +67,8 @@ def ar_member(name: str, content: bytes) -> bytes:
 
 @pytest.fixture
 def place(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
-    for module in (nats_installation, nats_programs):
-        monkeypatch.setattr(module, "INSTALLED", tmp_path / "installed")
-    monkeypatch.setattr(nats_installation.platform, "machine", lambda: "x86_64")
+    monkeypatch.setattr(nats_programs, "INSTALLED", tmp_path / "installed")
+    monkeypatch.setattr(debian.platform, "machine", lambda: "x86_64")
     return tmp_path / "installed"
 
 
@@ -138,7 +137,7 @@ def test_the_command_prints_the_path_or_the_error(place: Path, mirror: Mirror) -
 
 
 def test_a_processor_without_a_package_is_named(place: Path, mirror: Mirror, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(nats_installation.platform, "machine", lambda: "mips")
+    monkeypatch.setattr(debian.platform, "machine", lambda: "mips")
     with pytest.raises(NatsError, match="there is no package for the architecture mips"):
         install_nats(mirror.url)
     assert not place.exists()

@@ -17,7 +17,7 @@ from services.calls.methods import METHOD_TABLE
 from services.worker.office_methods import OFFICE_METHODS
 from tests.support.times import AT_START
 
-HIDDEN = "office defusedxml geopy mapbox_vector_tile maplibre openpyxl pmtiles reportlab"
+HIDDEN = "office defusedxml geopy mapbox_vector_tile openpyxl pmtiles reportlab"
 PICKUP = (40.7527, -73.9772)
 DROPOFF = (40.7530, -73.9772)
 

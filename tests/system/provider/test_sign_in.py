@@ -58,7 +58,7 @@ async def new_page(browser: Browser) -> Page:
     """Return a page with cookies of its own."""
     page = await browser.new_page()
     await page.route("https://fonts.googleapis.com/**", lambda route: route.abort())
-    await page.route("**/{maplibre-gl,plotly.min}.js", lambda route: route.abort())
+    await page.route("**/{maplibre-gl.mjs,plotly.min.js}*", lambda route: route.abort())
     return page
 
 

@@ -83,7 +83,7 @@ def test_a_trace_runs_against_a_server_whose_log_is_then_checked(played: Played)
     assert found["requests"] > 20
     assert (found["lost"], found["doubled"], found["violations"], found["faults"]) == (0, 0, [], 0)
     assert {"PlaceJob", "Connect/go_online", "Connect/answer", "Connect/progress"} <= found["methods"].keys()
-    assert played.kept["histograms"]["PlaceJob"].startswith("HIST")
+    assert sum(count for _, count in played.kept["histograms"]["PlaceJob"]) > 0
 
 
 def test_the_kept_log_agrees_with_the_results_and_can_be_audited(played: Played, tmp_path: Path) -> None:

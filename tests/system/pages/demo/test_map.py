@@ -107,10 +107,19 @@ async def test_a_click_on_a_dot_opens_its_courier_at_the_desk(demo: DemoServer, 
     await expect(seen.page.locator("#subject")).to_contain_text("last location")
 
 
-async def test_a_browser_without_webgl_says_so_and_shows_the_lists(demo: DemoServer, seen: Seen) -> None:
-    await seen.page.route("**/maplibre-gl.js", lambda route: route.fulfill(content_type="text/javascript", body=""))
+@pytest.mark.parametrize(
+    ("script", "text"),
+    [
+        ("export class Map { constructor() { throw new Error('no WebGL'); } }", "This browser can’t display the map."),
+        ("", "gig maplibre install"),
+    ],
+)
+async def test_a_page_without_a_map_says_why_and_shows_the_lists(demo: DemoServer, seen: Seen, script, text) -> None:
+    await seen.page.route(
+        "**/maplibre-gl.mjs", lambda route: route.fulfill(content_type="text/javascript", body=script)
+    )
     await seen.page.goto(f"{demo.url}/{demo.signed_in('operator', 'ann')}")
-    await expect(seen.page.locator("#map")).to_have_text("This browser can’t display the map.")
+    await expect(seen.page.locator("#map")).to_contain_text(text)
     await expect(seen.page.locator("[data-courier]").first).to_be_visible()
     assert seen.faults == []
 

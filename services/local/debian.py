@@ -1,4 +1,4 @@
-"""Install nats-server from the official Debian package. Works on any Linux distribution, without root access."""
+"""Install a program from its official Debian package. Works on any Linux distribution, without root access."""
 
 import hashlib
 import lzma
@@ -8,24 +8,27 @@ import tarfile
 import threading
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from http.client import HTTPException
 from io import BytesIO
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import IO
-from urllib.error import HTTPError
 from urllib.request import urlopen
 
-from services.local.installations import move_into_place
-from services.local.nats_programs import INSTALLED, MIN_VERSION, PROGRAM, list_installed_programs, read_version
-from services.runtime.nats import NatsError
+from services.local.installations import (
+    DOWNLOAD_ERRORS,
+    TIMEOUT_S,
+    InstallationFailed,
+    describe_download_error,
+    list_newest_first,
+    move_into_place,
+    read_version,
+)
 
 MIRROR = "https://deb.debian.org/debian"
-# The Debian release with a recent enough package. Its binaries need glibc 2.34 or newer.
+# The Debian release with recent enough packages. Its binaries need glibc 2.34 or newer.
 RELEASE = "forky"
 # Maps Linux's architecture names to Debian's.
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
-TIMEOUT_S = 30.0  # socket timeout, in case the mirror stalls
 
 # Prevents one thread from forking while another is writing the executable. The child would inherit the open file, and
 # Linux cannot execute a file that is open for writing.
@@ -47,37 +50,36 @@ class Package:
     sha256: str
 
 
-def install_nats(mirror: str = MIRROR, update: bool = False) -> Path:
-    """Install nats-server if necessary, and return its path.
-
-    An interruption never leaves a partial installation in use.
+def install_program(
+    name: str, min_version: tuple[int, ...], installed: Path, mirror: str = MIRROR, *, update: bool = False
+) -> Path:
+    """Install a program if necessary, and return its path. An interruption never leaves a partial installation in use.
 
     Args:
+        name: The name of both the package and its executable.
+        min_version: The oldest acceptable version.
+        installed: The directory that has a subdirectory for each installed version.
         mirror: The URL of a Debian mirror.
         update: Whether to check for a newer version.
 
     Raises:
-        NatsError: The installation failed.
+        InstallationFailed: The message gives the cause, and an alternative.
     """
     with _FORK_LOCK:
-        if not update:
-            programs = list_installed_programs()
-            if programs and read_version(programs[0]) >= MIN_VERSION:
-                return programs[0]
+        programs = list_newest_first(installed, name)
+        if not update and programs and read_version(programs[0]) >= min_version:
+            return programs[0]
 
     try:
-        return _install(mirror)
-    # ValueError means a corrupt package, and LookupError a missing package or executable.
-    except (OSError, EOFError, HTTPException, lzma.LZMAError, tarfile.TarError, ValueError, LookupError) as error:
-        if isinstance(error, HTTPError):
-            error.close()
-        cause = str(error).removeprefix("<urlopen error ").removesuffix(">")
-        raise NatsError(
-            f"cannot install {PROGRAM} from {mirror}: {cause}. You can install your system's package {PROGRAM} instead"
+        return _install(name, min_version, installed, mirror)
+    except DOWNLOAD_ERRORS as error:
+        cause = describe_download_error(error)
+        raise InstallationFailed(
+            f"cannot install {name} from {mirror}: {cause}. You can install your system's package {name} instead"
         ) from None
 
 
-def _install(mirror: str) -> Path:
+def _install(name: str, min_version: tuple[int, ...], installed: Path, mirror: str) -> Path:
     """Install the version that the mirror offers, unless it is already installed."""
     architecture = ARCHITECTURES.get(platform.machine())
     if architecture is None:
@@ -85,30 +87,30 @@ def _install(mirror: str) -> Path:
 
     index_url = f"{mirror}/dists/{RELEASE}/main/binary-{architecture}/Packages.xz"
     with urlopen(index_url, timeout=TIMEOUT_S) as response, lzma.open(response, "rt", encoding="utf-8-sig") as lines:
-        package = find_package(lines)
+        package = find_package(lines, name)
 
-    folder = INSTALLED / package.version.rpartition(":")[2]  # strip the Debian epoch, such as "1:"
-    if not (folder / PROGRAM).exists():
-        content = extract_program(_download(f"{mirror}/{package.path}", package))
-        INSTALLED.mkdir(parents=True, exist_ok=True)
-        with TemporaryDirectory(dir=INSTALLED) as scratch:
-            _install_program(content, Path(scratch, "complete"), folder)
-    return folder / PROGRAM
+    folder = installed / package.version.rpartition(":")[2]  # strip the Debian epoch, such as "1:"
+    if not (folder / name).exists():
+        content = extract_program(_download(f"{mirror}/{package.path}", package), name)
+        installed.mkdir(parents=True, exist_ok=True)
+        with TemporaryDirectory(dir=installed) as scratch:
+            _install_program(content, Path(scratch, "complete", name), min_version, folder)
+    return folder / name
 
 
-def find_package(lines: Iterable[str]) -> Package:
-    """Find nats-server in a package index, whose entries are separated by blank lines. Raises LookupError."""
+def find_package(lines: Iterable[str], name: str) -> Package:
+    """Find a package in an index, whose entries are separated by blank lines. Raises LookupError."""
     fields: dict[str, str] = {}
     for line in lines:
         if line != "\n":
-            name, _, value = line.partition(": ")
-            fields[name] = value.strip()
-        elif fields.get("Package") == PROGRAM:
+            field, _, value = line.partition(": ")
+            fields[field] = value.strip()
+        elif fields.get("Package") == name:
             return Package(fields["Version"], fields["Filename"], int(fields["Size"]), fields["SHA256"])
         else:
             fields.clear()
 
-    raise LookupError(f"the package {PROGRAM} is missing")
+    raise LookupError(f"the package {name} is missing")
 
 
 def _download(url: str, package: Package) -> bytes:
@@ -120,16 +122,16 @@ def _download(url: str, package: Package) -> bytes:
     return content
 
 
-def extract_program(package: bytes) -> bytes:
+def extract_program(package: bytes, name: str) -> bytes:
     """Extract the executable from a Debian package, which is an ar archive containing data.tar."""
-    data = next((member for name, member in _read_ar_members(BytesIO(package)) if name.startswith("data.tar")), b"")
+    data = next((member for file, member in _read_ar_members(BytesIO(package)) if file.startswith("data.tar")), b"")
     with tarfile.open(fileobj=BytesIO(data)) as archive:
         for member in archive:
-            is_program = re.fullmatch(rf"(\./)?usr/s?bin/{PROGRAM}", member.name)
+            is_program = re.fullmatch(rf"(\./)?usr/s?bin/{name}", member.name)
             if is_program and (file := archive.extractfile(member)):
                 return file.read()
 
-    raise LookupError(f"the package does not contain {PROGRAM}")
+    raise LookupError(f"the package does not contain {name}")
 
 
 def _read_ar_members(archive: IO[bytes]) -> Iterator[tuple[str, bytes]]:
@@ -141,15 +143,15 @@ def _read_ar_members(archive: IO[bytes]) -> Iterator[tuple[str, bytes]]:
         archive.seek(size % 2, 1)
 
 
-def _install_program(content: bytes, staging: Path, destination: Path) -> None:
+def _install_program(content: bytes, program: Path, min_version: tuple[int, ...], destination: Path) -> None:
     """Write the executable to a staging directory, check that it runs, and move the directory into place."""
+    staging = program.parent
     staging.mkdir()
-    program = staging / PROGRAM
     with _FORK_LOCK:
         program.write_bytes(content)
         for path in (staging, program):
             path.chmod(0o755)  # let other users run it
-        if read_version(program) < MIN_VERSION:
+        if read_version(program) < min_version:
             raise ValueError("the program does not run on this system, which may use a different C library")
 
     move_into_place(staging, destination)
