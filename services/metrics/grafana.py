@@ -57,6 +57,8 @@ def build_dashboard_json(board: Board) -> str:
         .url("${page}/?market=${market}")
         .target_blank(True)
     )
+    for link in (dashboards_link, desk_link):
+        link.build().placement = None  # the SDK's default would hide the links in a menu
 
     builder = (
         dashboard.Dashboard(board.title)

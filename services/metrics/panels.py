@@ -9,7 +9,7 @@ from grafana_foundation_sdk.models.common import (
     BigValueGraphMode,
     BigValueTextMode,
     GraphDrawStyle,
-    GraphTresholdsStyleMode,
+    GraphThresholdsStyleMode,
     LegendDisplayMode,
     LegendPlacement,
     StackingMode,
@@ -163,7 +163,7 @@ def _build_chart(panel: Panel) -> timeseries.Panel:
     if panel.kind is PanelKind.STACK:
         builder.stacking(common.StackingConfig().mode(StackingMode.NORMAL)).fill_opacity(30)
     if panel.limit is not None:
-        builder.thresholds_style(common.GraphThresholdsStyleConfig().mode(GraphTresholdsStyleMode.DASHED))
+        builder.thresholds_style(common.GraphThresholdsStyleConfig().mode(GraphThresholdsStyleMode.DASHED))
     return _apply_scale(builder, panel)
 
 
