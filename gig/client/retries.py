@@ -12,6 +12,7 @@ import grpc
 from gig.client.errors import CallError
 
 # The maximum backoff after the first failure. It doubles with each subsequent failure.
+MAX_OVERLOAD_PAUSE_S = 20.0
 FIRST_PAUSE_S = 0.5
 
 
@@ -58,6 +59,8 @@ class Retries:
         """
         if error.code not in self.codes:
             return None
+        if error.retry_s is not None and error.reason == "OVERLOADED":  # each further rejection doubles the delay
+            return min(error.retry_s * 2 ** min(failures - 1, 10), MAX_OVERLOAD_PAUSE_S) * random.uniform(1.0, 1.25)
         if error.retry_s is not None:
             return error.retry_s * random.uniform(1.0, 1.25)  # add jitter so that apps do not all retry at once
         if error.code is grpc.StatusCode.RESOURCE_EXHAUSTED:

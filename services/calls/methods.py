@@ -15,7 +15,18 @@ from dispatcher.core.messages import value_name
 from dispatcher.core.roles import Role
 from gig.v1 import pb
 from services.calls.access import About, Rule
+from services.calls.caller import Caller
 from services.calls.contract import METHODS, get_method_path
+from services.runtime.overload import Overload, Shed
+
+# Under overload, methods that start with these verbs count as reads, unless they are listed below.
+_READ_VERBS = ("Get", "List", "Explain", "Export", "Preview", "Compare", "ReverseGeocode")
+_SHED_AS: Mapping[str, Shed | None] = {
+    **dict.fromkeys(("GetAvailability", "QuoteJob", "SearchAddresses"), Shed.QUOTES),
+    **dict.fromkeys(("PlaceJob", "ImportJobs", "CreateSeries"), Shed.ORDERS),
+    # A courier's app cannot work without these.
+    **dict.fromkeys(("GetCourier", "GetPolicy"), None),
+}
 
 
 class Method:
@@ -38,6 +49,14 @@ class Method:
 
         self.is_stream = descriptor.client_streaming or descriptor.server_streaming
         self.uses_capacity = not (self.is_stream or self.serving.finishes_work)
+        is_read = descriptor.name.startswith(_READ_VERBS) and self.uses_capacity
+        self._shed_as = _SHED_AS.get(descriptor.name, Shed.READS if is_read else None)
+
+    def is_shed(self, caller: Caller, overload: Overload) -> bool:
+        """Return whether to reject a request because of overload. Operators need their reads to deal with it."""
+        if self._shed_as is None or (self._shed_as is Shed.READS and Role.OPERATOR in caller.roles):
+            return False
+        return overload.sheds(self._shed_as)
 
     def get_bulkhead(self, role: Role) -> str:
         """Return the name of the bulkhead (queue) for this role's requests, or an empty string if there is none."""

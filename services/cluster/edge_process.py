@@ -38,10 +38,11 @@ async def run_edge(settings: ClusterSettings) -> None:
     async with join_cluster(settings, settings.process_name, ROLE) as bus:
         await wait_for(bus.directory.read, DIRECTORY_LIMIT_S)  # worker heartbeats also list the markets
         registry.register(bus.metrics)
-        edge = Edge(settings, config, bus, registry)
+        monitor = LoopMonitor(registry)
+        edge = Edge(settings, config, bus, registry, monitor.overload)
         await edge.start()
 
-        lag_task = asyncio.create_task(LoopMonitor(registry).run())
+        lag_task = asyncio.create_task(monitor.run())
         label_task = asyncio.create_task(_follow_installations(bus, registry.installations))
         try:
             ports = edge.ports

@@ -16,6 +16,7 @@ from services.calls.caller import Caller
 from services.calls.contract import METHODS
 from services.calls.methods import METHOD_TABLE
 from services.calls.worker import SESSION, TRACK, Outbox
+from services.runtime.overload import cycle_overload_errors
 from services.worker.host import devices
 from services.worker.host.order_outcomes import ORDER_METHODS
 from services.worker.host.responses import Recipient, finish, record_accesses
@@ -80,6 +81,7 @@ class MarketWorker:
         runtime = host.runtime
         self._locate = office.locate
         self._tour_limit = TourLimit()
+        self._overload_errors = cycle_overload_errors()
         availability = AvailabilityByArea(runtime)
         services = (
             JobService(runtime, host.watches, host.courier_views, availability),
@@ -119,6 +121,10 @@ class MarketWorker:
 
         self._runtime.sign_outs.check(call.caller)
         self._record_contact(call.caller)
+        overload = self._runtime.overload
+        if not overload.has_edge and METHOD_TABLE[call.method].is_shed(call.caller, overload):
+            raise next(self._overload_errors)
+
         self._tour_limit.charge(self._runtime.market, call)
         if call.method not in ORDER_METHODS:
             return await self._run_handler(call)

@@ -30,6 +30,7 @@ class Context(Drafts):
         self.conflicts = command.conflicts
         self.history = command.history
         self.imported_cells = command.imported_cells
+        self.unread_us = command.unread_us
 
 
 RULES: dict[Kind, Callable[[MarketState, Any, Context], str]] = {}

@@ -36,6 +36,7 @@ const KINDS = {
   router_down: [gettext("router down or slow"), "", "warn"],
   backup: [gettext("backup problem"), "", "bad"],
   low_disk: [gettext("low disk space"), "", "bad"],
+  overload: [gettext("server overloaded"), "", "bad"],
   clock_skew: [gettext("clock out of sync"), "", "bad"],
   restored: [gettext("restored from a backup"), "", "warn"],
   safety_report: [gettext("safety report"), "review", "bad"],

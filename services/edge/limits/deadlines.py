@@ -31,9 +31,14 @@ def until_deadline(left_s: float | None) -> AbstractAsyncContextManager[asyncio.
 
     ``left_s`` is the time remaining in wall-clock seconds, or None if there is no deadline.
     """
-    if left_s == 0:
-        raise _deadline_error()
+    check_deadline(left_s)
     return time_limit(left_s, _deadline_error)
+
+
+def check_deadline(left_s: float | None) -> None:
+    """Raise FailedCall if the caller has already given up, so that no work is wasted on the request."""
+    if left_s is not None and left_s <= 0:
+        raise _deadline_error()
 
 
 def time_limit_s(left_s: float) -> float:

@@ -15,20 +15,19 @@ from time import monotonic
 import grpc
 from prometheus_client import CollectorRegistry, Histogram
 
-from services.edge.limits.limits import Limits
+from services.runtime.overload import MAX_WAIT_S, Overload, Queue
+from services.runtime.tasks import wait_for
 
 # The interval between probes, in wall-clock seconds.
 EVERY_S = 0.5
-# The edge sheds load when the queueing delay exceeds this many wall-clock seconds.
-MAX_DELAY_S = 0.25
 BUCKETS_S = (0.005, 0.025, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
 
 
 class QueueProbe:
-    """A probe that exports the queueing delay and sheds load if it is high. The server must listen on ``address``."""
+    """A probe that exports the queueing delay and reports it to ``overload``. The server must listen on ``address``."""
 
-    def __init__(self, limits: Limits, registry: CollectorRegistry) -> None:
-        self._limits = limits
+    def __init__(self, overload: Overload, registry: CollectorRegistry) -> None:
+        self._overload = overload
         # Socket paths are limited to about 100 bytes, which a custom TMPDIR can exceed.
         folder = mkdtemp(prefix="gig-probe-", dir="/tmp" if Path("/tmp").is_dir() else None)
         # A finaliser ensures cleanup even if the server fails to start and the probe never runs.
@@ -46,10 +45,16 @@ class QueueProbe:
                 probe: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary("/gig.probe/Probe")
                 while True:
                     await asyncio.sleep(EVERY_S)
-                    began_s = monotonic()
-                    alarm = asyncio.get_running_loop().call_later(MAX_DELAY_S, self._limits.begin_shedding)
-                    await probe(b"").code()
-                    alarm.cancel()
-                    self._delay.observe(monotonic() - began_s)
+                    await self._time(probe(b""))
         finally:
             self._remove_folder()
+
+    async def _time(self, call: grpc.aio.UnaryUnaryCall[bytes, bytes]) -> None:
+        """Report a call's wait when it ends, and at intervals until then."""
+        began_s = monotonic()
+        answered = asyncio.Event()
+        call.add_done_callback(lambda _call: answered.set())
+        while not answered.is_set():
+            await wait_for(answered, MAX_WAIT_S)
+            self._overload.note_wait(Queue.NEW_CALLS, monotonic() - began_s)
+        self._delay.observe(monotonic() - began_s)

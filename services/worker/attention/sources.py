@@ -26,6 +26,7 @@ from services.runtime.clock import describe_skew
 from services.runtime.disks import Disk
 from services.runtime.logs import redact_error
 from services.runtime.metrics import BackupStatus, InstallationLabels
+from services.runtime.overload import Shed
 from services.runtime.settings import Settings
 from services.worker.dispatch.parts import LastRound
 from services.worker.dispatch.quarantine import Quarantine
@@ -299,6 +300,21 @@ def find_clock_skew(runtime: MarketRuntime) -> Iterator[pb.AttentionItem]:
             kind=pb.ATTENTION_KIND_CLOCK_SKEW,
             since=timestamp(runtime.clock.now() // SECOND * SECOND),
             sentence=sentence,
+        )
+
+
+def find_overload(runtime: MarketRuntime) -> Iterator[pb.AttentionItem]:
+    """Yield an item while the market's process rejects requests because of overload."""
+    level = runtime.overload.level
+    if shed := [kind.name.lower() for kind in Shed if kind is not Shed.POSITIONS and level > kind]:
+        yield pb.AttentionItem(
+            id=runtime.market.derive_id("overload", runtime.market_id),
+            kind=pb.ATTENTION_KIND_OVERLOAD,
+            since=timestamp(runtime.clock.now() // SECOND * SECOND),
+            sentence=(
+                f"The server is overloaded, and rejects some requests ({', '.join(shed)}). "
+                "Jobs in progress come first. Check what else is using its CPU, and whether the database is slow."
+            ),
         )
 
 

@@ -86,7 +86,7 @@ class StandbyViews:
 
     async def update(self) -> None:
         """Send the positions and ETAs that are due."""
-        await update_watchers(self.watches, self._parts.loop.pressure, self._parts.failures)
+        await update_watchers(self.watches, self._parts.loop.overload.pressure, self._parts.failures)
 
     def has_job(self, job_id: str) -> bool:
         return job_id in queries.jobs(self._market)

@@ -1,4 +1,4 @@
-"""An edge measures how long calls queue, sheds quotes first, and resumes streams a few at a time."""
+"""An edge measures how long calls queue, sheds the least needed work first, and resumes streams a few at a time."""
 
 import asyncio
 from collections.abc import AsyncGenerator
@@ -6,6 +6,8 @@ from typing import Any
 
 import grpc
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from dispatcher.core.errors import NotServed
 from dispatcher.core.roles import Role
@@ -16,38 +18,70 @@ from services.calls.caller import ALL_MARKETS, Caller
 from services.calls.methods import METHOD_TABLE
 from services.calls.worker import ClosedOutbox, Outbox
 from services.edge.edge import Edge, load_edge_config
-from services.edge.limits import limits as limits_module
 from services.edge.limits import queue_probe
 from services.edge.limits.limits import Limits, Quotas
 from services.edge.markets.router import MAX_RESUMING, Router
 from services.runtime.metrics import Registry
+from services.runtime.overload import Overload, Queue
 from services.runtime.settings import Settings
 from services.runtime.tasks import end_tasks
 
-QUOTE = METHOD_TABLE["JobService/QuoteJob"]
-ORDER = METHOD_TABLE["JobService/PlaceJob"]
+
+class Load:
+    """An edge's limits under a simulated clock."""
+
+    def __init__(self) -> None:
+        self.now_s = 0.0
+        self.overload = Overload(lambda: self.now_s)
+        self.limits = Limits(Quotas(capacity=1_000_000), Registry(), self.overload)
+
+    def run(self, seconds: int, wait_s: float, queue: Queue = Queue.EVENT_LOOP) -> None:
+        for _ in range(seconds * 4):
+            self.overload.note_wait(queue, wait_s)
+            self.now_s += 0.25
+
+    def count_rejected(self, path: str, role: Role = Role.CLIENT) -> int:
+        return sum(self.limits.beyond_capacity(METHOD_TABLE[path], Caller(role, "ann")) for _ in range(100))
 
 
-def test_only_estimates_are_shed_and_only_for_a_while(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits_module, "SHED_SHARE", 1e-9)  # one quote per second
-    monkeypatch.setattr(limits_module, "monotonic", lambda: 0.0)
-    limits = Limits(Quotas(capacity=100_000), Registry())
-    assert not any(limits.beyond_capacity(QUOTE) for _ in range(50))
+@pytest.mark.parametrize("queue", Queue)
+def test_any_long_wait_sheds_positions_reads_quotes_and_orders_in_turn_and_all_return_in_30_s(queue) -> None:
+    load = Load()
+    stages = []
+    for _ in range(5):
+        load.run(2, 1.0, queue)
+        stages.append([load.count_rejected(f"JobService/{name}") > 0 for name in ("GetJob", "QuoteJob", "PlaceJob")])
+    assert [sum(stage) for stage in stages] == [0, 1, 2, 3, 3]
+    assert (stages[1], stages[2], load.overload.pressure) == ([True, False, False], [True, True, False], 1)
+    assert 79 <= load.count_rejected("JobService/PlaceJob") <= 81
 
-    limits.begin_shedding()
-    assert not limits.beyond_capacity(QUOTE)
-    assert any(limits.beyond_capacity(QUOTE) for _ in range(50))
-    assert not any(limits.beyond_capacity(ORDER) for _ in range(50))
+    work = (
+        "CourierService/AnswerOffer",
+        "CourierService/ReportProgress",
+        "CourierService/GetCourier",
+        "JobService/CancelJob",
+    )
+    assert [load.count_rejected(path) for path in work] == [0] * 4
+    assert load.count_rejected("JobService/GetJob", Role.OPERATOR) == 0
 
-    monkeypatch.setattr(limits_module, "monotonic", lambda: limits_module.SHED_S)
-    assert not any(limits.beyond_capacity(QUOTE) for _ in range(50))
+    load.run(30, 0.01, queue)
+    assert load.overload.level == 0
 
 
-async def test_the_probe_reaches_the_server_and_a_delay_starts_shedding(tmp_path, monkeypatch) -> None:
-    is_shedding = asyncio.Event()
+@given(st.lists(st.floats(0.6, 600), max_size=10))
+def test_single_pauses_are_no_overload(pauses_s: list[float]) -> None:
+    load = Load()
+    for pause_s in pauses_s:
+        load.now_s += pause_s
+        load.overload.note_wait(Queue.COMMITS, pause_s)
+        load.overload.note_wait(Queue.COMMITS, 0.01)
+    assert load.overload.level == 0
+
+
+async def test_the_probe_reaches_the_server_and_reports_its_wait(tmp_path, monkeypatch) -> None:
+    is_reported = asyncio.Event()
     monkeypatch.setattr(queue_probe, "EVERY_S", 0)
-    monkeypatch.setattr(queue_probe, "MAX_DELAY_S", 0)
-    monkeypatch.setattr(Limits, "begin_shedding", lambda _limits: is_shedding.set())
+    monkeypatch.setattr(Overload, "note_wait", lambda *_arguments: is_reported.set())
     settings = Settings(data_dir=tmp_path, grpc_address="127.0.0.1:0", http_address="127.0.0.1:0")
     registry = Registry()
     edge = Edge(settings, load_edge_config(settings), MemoryBus(), registry)
@@ -55,8 +89,8 @@ async def test_the_probe_reaches_the_server_and_a_delay_starts_shedding(tmp_path
     await edge.start()
     try:
         while not registry.get_sample_value("gig_grpc_queue_seconds_count"):
-            is_shedding.clear()
-            await is_shedding.wait()
+            is_reported.clear()
+            await is_reported.wait()
         async with grpc.aio.insecure_channel(edge._probe.address) as channel:
             assert await channel.unary_unary("/gig.probe/Probe")(b"").code() == grpc.StatusCode.UNIMPLEMENTED
     finally:

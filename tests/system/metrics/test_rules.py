@@ -241,6 +241,7 @@ FIRES: dict[str, tuple[int, list[str], list[str] | None]] = {
         histogram("gig_log_append_seconds", 1),
         histogram("gig_log_append_seconds", 9),
     ),
+    "Overloaded": (30, ["gig_overload_level 2+0x300"], ["gig_overload_level 0.5+0x300"]),
     "EventLoopSaturated": (
         30,
         histogram("gig_event_loop_lag_seconds", 1),
