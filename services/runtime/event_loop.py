@@ -30,7 +30,7 @@ class LoopMonitor:
         text = "Time that the event loop spent working or waiting for a CPU. Its rate is the loop's utilisation"
         self._busy = Counter("gig_event_loop_busy_seconds", text, registry=registry)
         text = "How strongly uploads are throttled because of overload, from 0 to 1"
-        Gauge("gig_backpressure", text, registry=registry).set_function(lambda: self.overload.pressure)
+        Gauge("gig_backpressure", text, registry=registry).set_function(lambda: min(self.overload.level, 1))
         text = "Overload, from 0 to 4. Positions are shed above 0, reads above 1, quotes above 2 and orders above 3"
         Gauge("gig_overload_level", text, registry=registry).set_function(lambda: self.overload.level)
 

@@ -8,7 +8,7 @@ import itertools
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterator
 from enum import Enum, IntEnum, auto
-from math import inf
+from math import ceil, inf
 from time import monotonic
 
 from dispatcher.core.errors import Exhausted
@@ -32,6 +32,7 @@ class Shed(IntEnum):
 
 
 MAX_LEVEL = len(Shed)
+MAX_PRESSURE = 3.0
 # A queue is overloaded once this many consecutive waits exceed MAX_WAIT_S. One long pause is no overload.
 SAMPLES = 3
 MAX_WAIT_S = 0.5
@@ -79,8 +80,11 @@ class Overload:
 
     @property
     def pressure(self) -> float:
-        """How far to thin out position uploads and updates, from 0 to 1."""
-        return min(self.level, 1.0)
+        """How far to thin out position uploads and updates, from 0 to MAX_PRESSURE.
+
+        It moves in steps, because each change costs a message to every courier.
+        """
+        return min(ceil(self.level * 2) / 2, MAX_PRESSURE)
 
     def sheds(self, kind: Shed) -> bool:
         """Return whether to reject the next request of a kind. Rejections are spread evenly."""

@@ -2,7 +2,7 @@
 
 gRPC hands one queued request to Python every few event loop iterations, and does not report how long it waited. A
 saturated server can therefore queue requests for seconds while its handlers look fast. The probe calls the server over
-a private socket, so that it waits in the same queue.
+a private socket, so that it waits in the same queue as quotes and all other methods that have none of their own.
 """
 
 import asyncio
