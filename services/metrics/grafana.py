@@ -58,7 +58,7 @@ def build_dashboard_json(board: Board) -> str:
         .target_blank(True)
     )
     for link in (dashboards_link, desk_link):
-        link.build().placement = None  # the SDK's default would hide the links in a menu
+        link.build().placement = None  # type: ignore[assignment]  # the SDK's default hides the links in a menu
 
     builder = (
         dashboard.Dashboard(board.title)

@@ -281,6 +281,15 @@ spec:
         description: The apps are slow, or recent jobs are missing from statements. Check the load on the database
           and its disk.
         runbook_url: '{{ $externalLabels.page }}/runbook#LogAppendsSlow'
+    - alert: Overloaded
+      expr: gig_overload_level > 1
+      labels:
+        severity: critical
+      annotations:
+        summary: '{{ $labels.instance }} is overloaded, and rejects some requests'
+        description: Reads are rejected first, then quotes, then new orders. Jobs in progress continue. Check what
+          else is using the CPU, and whether the database is slow.
+        runbook_url: '{{ $externalLabels.page }}/runbook#Overloaded'
     - alert: EventLoopSaturated
       expr: gig:event_loop_busy:ratio5m > 0.85 or gig:grpc_queue_seconds:p90_5m > 0.25 or gig:event_loop_lag_seconds:p99_5m
         > 0.25

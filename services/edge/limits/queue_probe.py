@@ -1,6 +1,6 @@
 """Measure how long new requests wait inside gRPC before the server sees them.
 
-gRPC hands one queued request to Python every few event loop iterations, and does not report how long it waited. A
+gRPC hands one queued request to Python in each event loop iteration, and does not report how long it waited. A
 saturated server can therefore queue requests for seconds while its handlers look fast. The probe calls the server over
 a private socket, so that it waits in the same queue as quotes and all other methods that have none of their own.
 """

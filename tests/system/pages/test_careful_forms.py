@@ -349,40 +349,44 @@ async def test_the_count_of_late_jobs_opens_them_although_they_need_attention(br
 # --- Typed work
 
 
+async def type_and_escape(scene: Scene) -> None:
+    dialogs = scene.page.locator("dialog")
+    fields = dialogs.locator("form :is(textarea, input:not([type], [readonly]), input[type=text]):visible")
+    await fields.first.fill("1")
+    count = await dialogs.count()
+    await dialogs.locator("h2").last.press("Escape")
+    await expect(scene.dialog).to_contain_text("Discard what you entered?")
+    await scene.press("Discard")
+    await expect(dialogs).to_have_count(count - 1)
+
+
 async def test_every_form_asks_before_escape_discards_what_was_typed(scene: Scene):
     page = scene.page
-    ride, booking = await scene.ride(), await scene.order(pickup_after=LATER)
+    booking = await scene.order(pickup_after=LATER)
 
     async def check(name: str) -> None:
         await page.get_by_role("button", name=name, exact=True).last.click()
-        await check_open_form()
-
-    async def check_open_form() -> None:
-        count = await page.locator("dialog").count()
-        await page.locator(
-            "dialog form :is(textarea, input:not([type], [readonly]), input[type=text]):visible"
-        ).first.fill("1")
-        await page.locator("dialog h2").last.press("Escape")
-        await expect(scene.dialog).to_contain_text("Discard what you entered?")
-        await scene.press("Discard")
-        await expect(page.locator("dialog")).to_have_count(max(count, 1) - 1)
+        await type_and_escape(scene)
 
     await scene.desk.open(page, f"?job={booking.job_id}")
     for name in ("New order", "Invite"):
         await check(name)
     for action in ("Edit", "Cancel the job"):
         await act(page, action)
-        await check_open_form()
+        await type_and_escape(scene)
     await page.get_by_role("link", name="Policy").click()
     for name in ("Edit fares", "Edit pay"):
         await check(name)
 
-    await page.context.clear_cookies()
+
+async def test_a_nested_form_asks_before_escape_discards_what_was_typed(scene: Scene):
+    page = scene.page
+    ride = await scene.ride()
     await scene.open_as_client(page)
     await page.get_by_role("button", name=f"#{ride.number}").click()
     await page.get_by_role("button", name="Appeal the fare").click()
     await expect(page.locator("dialog")).to_have_count(2)
-    await check_open_form()
+    await type_and_escape(scene)
 
 
 async def test_a_common_reason_keeps_the_chosen_fault(scene: Scene):

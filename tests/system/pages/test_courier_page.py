@@ -561,7 +561,7 @@ async def test_an_ended_job_shows_its_own_pay_and_offers_a_safety_report(shift: 
     await card.get_by_role("button", name="Report a safety problem").tap()
     await expect(card).not_to_contain_text("$")
     await page.get_by_label("1 star").check()
-    await phone.tap(page.get_by_role("button", name="Send rating"))
+    await phone.tap(page.get_by_role("button", name="Send report"))
     await phone.all_sent()
     reviews = await shift.operator.call(pb.ListReviewsRequest())
     assert unpaid.job_id in [review.job_id for review in reviews.reviews if review.kind == pb.REVIEW_KIND_RATING]
@@ -775,7 +775,7 @@ async def test_an_offer_never_takes_the_place_of_the_buttons_of_a_stop(shift: Sh
     await phone.page.evaluate(TAKES_TAPS_AT_ONCE)
     offered = await shift.order()
     assert not await phone.page.evaluate("takesTaps")
-    await expect(phone.question).to_contain_text(re.compile(r"[\d.]+\sk?m trip(near|[a-z-]+ of) the pickup"))
+    await expect(phone.question).to_contain_text(re.compile(r"[\d.]+\sk?m trip(within 3\skm of|[a-z-]+ of) the pickup"))
     box = await phone.question.get_by_role("button", name="Accept").bounding_box()
     assert box is not None
     assert box["y"] + box["height"] < 844 / 2

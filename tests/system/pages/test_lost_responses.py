@@ -240,6 +240,7 @@ async def test_a_refund_is_made_once_although_its_dialog_is_closed_and_opened_ag
     await scene.press("Confirm")
     await expect(scene.dialog).to_contain_text(UNKNOWN)
     await scene.dialog.get_by_role("button", name="Close").click()
+    await scene.press("Discard")
 
     await act(scene.page, "Refund the client", Amount="1", Reason="very late")
     await scene.press("Confirm")

@@ -46,6 +46,7 @@ async def test_a_first_price_list_is_confirmed_and_its_errors_mark_their_fields(
     await expect(dialog).to_contain_text("Couriers would earn nothing", timeout=PREVIEW_MS)
     assert not (await operator.policy()).HasField("announced")
     await press(page, "Cancel")
+    await press(page, "Discard")
 
     await press(page, "Edit fares")
     standard, van = (dialog.get_by_role("group", name=name, exact=True) for name in ("Rides", "New tariff"))

@@ -51,7 +51,7 @@ async def test_a_rider_reports_a_ride_that_ended_halfway(browser: Browser, postg
         await rider.get_by_label("Report a safety problem").check()
         await check_accessible(rider)
         await rider.get_by_role("button", name="Send rating").click()
-        await expect(rider.locator("#toast")).to_have_text("Thank you for your rating.")
+        await expect(rider.locator("#toast")).to_have_text("Thank you. A reviewer will read your report.")
 
         invitation = (await operator.invite("ria", ["reviewer"])).link
         await desk.goto(invitation)

@@ -138,6 +138,7 @@ async def test_the_desk_edits_the_wage_and_does_not_undo_another_desk(window: Pa
         await expect(window.get_by_role("dialog")).to_contain_text("Someone else has changed this")
 
         await press(window, "Cancel")
+        await press(window, "Discard")
         await press(window, "Edit wage")
         await expect(window.get_by_label("Gross hourly wage")).to_have_value("15.00")
         await window.get_by_label("Gross hourly wage").fill("0")

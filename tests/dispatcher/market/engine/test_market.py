@@ -102,6 +102,20 @@ def test_an_acceptance_after_the_deadline_is_refused_even_before_the_timeout_is_
     assert refused.value.reason == "OFFER_TIMED_OUT"
 
 
+def test_an_answer_is_not_late_for_the_time_that_it_waited_unread() -> None:
+    harness = MarketHarness()
+    harness.online()
+    harness.place()
+    offer_id = harness.round()[1].offer_made.offer.offer_id
+    request = pb.AnswerOfferRequest(courier_id="bo", answer={"offer_id": offer_id, "answer": pb.ANSWER_ACCEPT})
+    harness.now += 25 * SECOND
+
+    with pytest.raises(WrongState, match="expired"):
+        harness.do(Command(request, unread_us=5 * SECOND))
+    harness.do(Command(request, unread_us=6 * SECOND))
+    assert harness.market.state.jobs["job"].courier_id == "bo"
+
+
 def test_another_courier_cannot_accept_an_offer() -> None:
     harness = MarketHarness()
     harness.online("bo")
