@@ -177,4 +177,4 @@ class Audit(Accounts):
         facts = [f"{label}: {text}" for label, text in self.description.list_facts()]
         tests = [f"{get_title(name)}: {finding.verdict}. {finding.summary}" for name, finding in self.findings.items()]
         totals = [f"{subject}: {text}" for subject, text in summarise_totals(self, self.description.currency)]
-        return "\n".join([*totals, *tests, *facts, *self.description.warnings, *self.notes])
+        return "\n".join([*self.description.warnings, *totals, *tests, *facts, *self.notes])

@@ -9,7 +9,9 @@ import tarfile
 from io import BytesIO
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from urllib.request import urlopen
+from urllib.request import Request, urlopen
+
+from yarl import URL
 
 from dispatcher.core.urls import redact_url
 from services.local.installations import (
@@ -54,7 +56,7 @@ def install_maplibre(package: Path | None = None) -> Path:
 
     url = package.absolute().as_uri() if package else f"{find_registry()}/maplibre-gl/-/{PACKAGE}"
     try:
-        with urlopen(url, timeout=TIMEOUT_S) as response:
+        with urlopen(_build_request(URL(url)), timeout=TIMEOUT_S) as response:
             _unpack(response.read(MAX_PACKAGE_BYTES))
     except DOWNLOAD_ERRORS as error:
         raise InstallationFailed(
@@ -62,6 +64,16 @@ def install_maplibre(package: Path | None = None) -> Path:
             "from npm on another machine, and pass it to `gig maplibre install --file`"
         ) from None
     return INSTALLED / VERSION
+
+
+def _build_request(url: URL) -> Request:
+    if url.user is None:
+        return Request(str(url))
+
+    request = Request(str(url.with_user(None)))
+    credentials = base64.b64encode(f"{url.user}:{url.password or ''}".encode()).decode()
+    request.add_unredirected_header("Authorization", f"Basic {credentials}")
+    return request
 
 
 def _unpack(content: bytes) -> None:

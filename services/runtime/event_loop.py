@@ -14,6 +14,9 @@ LAG_EVERY_S = 0.05
 WINDOW_S = 1.0
 # A request needs about this many turns of the loop, and waits for the lag in each.
 TURNS_PER_REQUEST = 4
+# A lag is remembered for as long again, within these limits, because apps reconnect and resend after a long stall.
+MIN_MEMORY_S = 2.0
+MAX_MEMORY_S = 30.0
 
 
 class LoopMonitor:
@@ -22,8 +25,8 @@ class LoopMonitor:
     def __init__(self, registry: CollectorRegistry) -> None:
         self.overload = Overload()
         self._due_s = inf
-        # The longest lag in the previous window, and in the current one.
-        self._max_lags_s = [0.0, 0.0]
+        self._max_lag_s = 0.0
+        self._forget_s = -inf
 
         text = "Event loop lag, measured as timer delay"
         self._lag = Histogram("gig_event_loop_lag_seconds", text, registry=registry, buckets=LATENCY_BUCKETS_S)
@@ -37,8 +40,16 @@ class LoopMonitor:
     @property
     def unread_s(self) -> float:
         """How long a message may have waited unread, even right after a stall, or 0 if that is not long."""
-        wait_s = TURNS_PER_REQUEST * max(monotonic() - self._due_s, *self._max_lags_s)
+        wait_s = TURNS_PER_REQUEST * max(monotonic() - self._due_s, self._max_lag_s)
         return wait_s if wait_s > MAX_WAIT_S else 0.0
+
+    def note_lag(self, lag_s: float, now_s: float) -> None:
+        """Record how late a timer ran."""
+        self._lag.observe(lag_s)
+        self.overload.note_wait(Queue.EVENT_LOOP, TURNS_PER_REQUEST * lag_s)
+        if lag_s >= self._max_lag_s or now_s >= self._forget_s:
+            self._max_lag_s = lag_s
+            self._forget_s = now_s + min(max(lag_s, MIN_MEMORY_S), MAX_MEMORY_S)
 
     async def run(self) -> None:
         """Measure lag and utilisation until cancelled."""
@@ -52,14 +63,11 @@ class LoopMonitor:
         began_s = monotonic()
         cpu_s = thread_time()
         total_lag_s = 0.0
-        self._max_lags_s = [self._max_lags_s[-1], 0.0]
         while monotonic() < began_s + WINDOW_S:
             self._due_s = monotonic() + LAG_EVERY_S
             await asyncio.sleep(LAG_EVERY_S)
             lag_s = max(monotonic() - self._due_s, 0.0)
-            self._lag.observe(lag_s)
-            self.overload.note_wait(Queue.EVENT_LOOP, TURNS_PER_REQUEST * lag_s)
-            self._max_lags_s[-1] = max(self._max_lags_s[-1], lag_s)
+            self.note_lag(lag_s, monotonic())
             total_lag_s += lag_s
 
         # CPU time alone would understate the load when other processes are competing for the CPU.

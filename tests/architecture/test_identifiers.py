@@ -32,6 +32,10 @@ ALLOWED = {
         "f'{prefix}{device_id}_{secret[:SECRET_BYTES].hex()}'",
     ): "a token whose ends have fixed widths",
     ("dispatcher/core/ids.py", "f'{job_id}.{key.hex()}{suffix}'"): "neither the key nor the suffix has a full stop",
+    (
+        "load_tests/experiments/preparing.py",
+        "', '.join(requests['request_id'].filter(is_impossible)[:MAX_NAMED_AMOUNTS].to_pylist())",
+    ): "part of a sentence",
     ("dispatcher/explain/index.py", "f'surge:{job.job_id}'"): "nobody takes it apart",
     ("dispatcher/explain/sentences.py", "', '.join(intervention.job_ids)"): "part of a sentence",
     (

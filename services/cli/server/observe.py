@@ -20,7 +20,7 @@ from services.runtime.tasks import run_unless_stopped
 
 Program = Annotated[
     str,
-    typer.Option("--prometheus", help="Prometheus executable to run.", show_default="from this machine or conda-forge"),
+    typer.Option("--prometheus", help="Prometheus executable to run.", show_default="from this machine or Debian"),
 ]
 Edge = Annotated[
     str,
@@ -57,8 +57,7 @@ async def observe(
     Runs until Ctrl-C or SIGTERM. You do not need this for a market created by `gig init`, whose server runs its own
     Prometheus.
 
-    Install your system's Prometheus package first. Without one on the PATH, this command installs conda-forge's, which
-    is version 2.34, from 2022, and has no Arm build.
+    Without a Prometheus on the PATH, this command installs Debian's.
 
     Prometheus requires the user `gig` and the password in prometheus/password under the data directory, because its
     history can reveal one person's pay. The password stays the same across restarts. Prometheus also sends it to a

@@ -230,7 +230,11 @@ def test_the_real_sample_has_its_published_totals_and_the_legal_rate_cards() -> 
     totals = [(company.company, company.trips, company.fare, company.pay) for company in result.companies]
     assert totals == [("Lyft", 856, 2410521, 1846231), ("Uber", 2297, 6929120, 5329675)]
     cards = [(group.group, card.text) for group in result.totals for card in group.cards]
-    legal = [("standard", "$1.283 per mile + $0.681 per minute"), ("accessible", "$1.601 per mile + $0.681 per minute")]
+    # Of the 129 trips for which the standard rates give under $4, 72 pay exactly $4, and none pays less.
+    legal = [
+        ("standard", "$1.283 per mile + $0.681 per minute, at least $4.00"),
+        ("accessible", "$1.601 per mile + $0.681 per minute"),
+    ]
     assert cards == 2 * legal
 
 

@@ -74,7 +74,7 @@ async def test_reviewers_see_people_and_only_operators_see_where_they_are(market
     assert "courier-bo" not in str(public)
     assert "client-ann" not in str(public)
     assert "courier-bo" in {row["person_id"] for row in reviewer["decisions"]}
-    assert public.keys() == reviewer.keys() == operator.keys() - {"points", "needs"}
+    assert public.keys() == reviewer.keys() == operator.keys() - {"points", "needs", "versions"}
     assert [point[-1] for point in operator["points"]["couriers"]] == ["courier-bo"]
 
 

@@ -21,6 +21,7 @@ from services.edge.edge import Edge, load_edge_config
 from services.edge.limits import queue_probe
 from services.edge.limits.limits import Limits, Quotas
 from services.edge.markets.router import MAX_RESUMING, Router
+from services.runtime.event_loop import LoopMonitor
 from services.runtime.metrics import Registry
 from services.runtime.overload import Overload, Queue
 from services.runtime.settings import Settings
@@ -52,7 +53,7 @@ def test_any_long_wait_sheds_positions_reads_quotes_and_orders_in_turn_and_all_r
         load.run(2, 1.0, queue)
         stages.append([load.count_rejected(f"JobService/{name}") > 0 for name in ("GetJob", "QuoteJob", "PlaceJob")])
     assert [sum(stage) for stage in stages] == [0, 1, 2, 3, 3]
-    assert (stages[1], stages[2], load.overload.pressure) == ([True, False, False], [True, True, False], 1)
+    assert (stages[1], stages[2], load.overload.pressure) == ([True, False, False], [True, True, False], 3)
     assert 79 <= load.count_rejected("JobService/PlaceJob") <= 81
 
     work = (
@@ -76,6 +77,16 @@ def test_single_pauses_are_no_overload(pauses_s: list[float]) -> None:
         load.overload.note_wait(Queue.COMMITS, pause_s)
         load.overload.note_wait(Queue.COMMITS, 0.01)
     assert load.overload.level == 0
+
+
+@pytest.mark.parametrize(("stall_s", "memory_s"), [(0.5, 2), (20, 20), (3600, 30)])
+def test_messages_may_be_unread_until_apps_have_had_time_to_resend_them(stall_s: float, memory_s: float) -> None:
+    monitor = LoopMonitor(Registry())
+    monitor.note_lag(stall_s, 100)
+    monitor.note_lag(0.001, 100 + memory_s - 0.1)
+    assert monitor.unread_s >= stall_s
+    monitor.note_lag(0.001, 100 + memory_s)
+    assert monitor.unread_s == 0
 
 
 async def test_the_probe_reaches_the_server_and_reports_its_wait(tmp_path, monkeypatch) -> None:

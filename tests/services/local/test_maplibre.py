@@ -3,7 +3,9 @@
 import base64
 import hashlib
 import tarfile
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
+from threading import Thread
 
 import pytest
 
@@ -41,3 +43,20 @@ def test_another_package_is_rejected_and_the_pinned_one_is_fetched_once(package:
     package.unlink()
     assert maplibre.install_maplibre() == folder
     assert {path.name for path in folder.iterdir()} == {*maplibre.FILES, "LICENSE.txt"}
+
+
+@pytest.mark.usefixtures("package")
+def test_credentials_in_the_registry_url_are_sent_to_it_and_never_shown(monkeypatch) -> None:
+    received = []
+
+    class Registry(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            received.append(self.headers["Authorization"])
+            self.send_error(404)
+
+    with HTTPServer(("127.0.0.1", 0), Registry) as server:
+        Thread(target=server.handle_request, daemon=True).start()
+        monkeypatch.setenv("npm_config_registry", f"http://me:p%40ss@127.0.0.1:{server.server_port}")
+        with pytest.raises(InstallationFailed, match=r"from http://127\.0\.0\.1:.*404"):
+            maplibre.install_maplibre()
+    assert received == [f"Basic {base64.b64encode(b'me:p@ss').decode()}"]

@@ -104,6 +104,7 @@ async def test_each_market_has_its_own_jobs_and_metrics(serve) -> None:
         of_the_process = {name for name, markets in by_market.items() if None in markets}
         assert of_the_process == {
             "gig_backpressure",
+            "gig_overload_level",
             "gig_event_loop_busy_seconds",
             "gig_event_loop_lag_seconds",
             "gig_database_connections",

@@ -113,7 +113,7 @@ def test_an_answer_is_not_late_for_the_time_that_it_waited_unread() -> None:
     with pytest.raises(WrongState, match="expired"):
         harness.do(Command(request, unread_us=5 * SECOND))
     harness.do(Command(request, unread_us=6 * SECOND))
-    assert harness.market.state.jobs["job"].courier_id == "bo"
+    assert queries.jobs(harness.market)["job"].courier_id == "bo"
 
 
 def test_another_courier_cannot_accept_an_offer() -> None:
