@@ -10,7 +10,7 @@ from dispatcher.core.price_lists import get_hours, get_tax_rate, has_conditions,
 from dispatcher.core.times import SECOND, duration_us, set_time
 from dispatcher.pricing.choice import build_usual_job, find_rates
 from dispatcher.pricing.prices import Surge, price_job
-from dispatcher.pricing.surge import NO_SURGE_PERCENT
+from dispatcher.pricing.tariffs import NO_SURGE_PERCENT
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import pb
 

@@ -12,8 +12,7 @@ from dispatcher.pricing import prices
 from dispatcher.pricing.choice import choose_tariffs, find_pricing_time_us, find_rates, find_tariff_time_us
 from dispatcher.pricing.recorded import has_recorded_amounts
 from dispatcher.pricing.surcharges import compute_job_surcharges
-from dispatcher.pricing.surge import NO_SURGE_PERCENT
-from dispatcher.pricing.tariffs import div_round_half_up
+from dispatcher.pricing.tariffs import NO_SURGE_PERCENT, div_round_half_up
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import pb
 

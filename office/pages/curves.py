@@ -6,6 +6,7 @@ exported as a metric of its own and used to convert periods, windows and time ax
 
 import asyncio
 import math
+import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from http import HTTPStatus
@@ -16,7 +17,7 @@ import aiohttp
 import numpy as np
 from pydantic import AliasPath, BaseModel, Field
 
-from services.metrics.boards.parts import LABEL_WORDS, Board, Panel, PanelKind, current, select_series
+from services.metrics.boards.parts import LABEL_WORDS, LEGEND_LABEL, Board, Panel, PanelKind, current, select_series
 
 HOUR_S = 3600
 DAY_S = 24 * HOUR_S
@@ -266,9 +267,10 @@ async def _fetch_panel(prometheus: _Prometheus, panel: Panel, axis: _Axis) -> li
 
 def _fill_legend(legend: str, series: _Series) -> str:
     """Expand a legend template into English text. Currencies are omitted, as the UI shows them with each amount."""
-    if not legend.startswith("{{"):
-        return legend
 
-    label = legend.strip("{}")
-    value = "" if label == "currency" else series.metric.get(label, "")
-    return LABEL_WORDS.get(label, {}).get(value, value)
+    def fill(match: re.Match[str]) -> str:
+        label = match[1]
+        value = "" if label == "currency" else series.metric.get(label, "")
+        return LABEL_WORDS.get(label, {}).get(value, value)
+
+    return LEGEND_LABEL.sub(fill, legend)

@@ -11,11 +11,13 @@ from google.protobuf.message import Message
 
 from dispatcher.core.messages import copy_message, iter_submessages
 from load_tests.load_generator.people.tokens import Metadata
+from services.runtime.overload import RETRY_DELAYS_S, cycle_overload_errors
 
 # A call that takes this long hangs.
 LIMIT_S = 60.0
 # The details that grpc.aio reports if a connection is lost while it writes.
 LOST_WHILE_WRITING = "Internal error from Core"
+OVERLOADED = next(cycle_overload_errors())
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,10 +45,12 @@ async def outcome(channel: grpc.aio.Channel, call: RawCall) -> Outcome:
     """Return the status and the text of a call, or of a stream after its first message.
 
     If a server ends a stream while the client still writes, grpc.aio can report its own error instead of the server's
-    status. The call is then repeated.
+    status. The call is then repeated, as is one that the server sheds because the machine is busy.
     """
-    while (found := await _once(channel, call)).text == LOST_WHILE_WRITING:
-        pass
+    async with asyncio.timeout(LIMIT_S):
+        while (found := await _once(channel, call)).text in (LOST_WHILE_WRITING, str(OVERLOADED)):
+            if found.text != LOST_WHILE_WRITING:
+                await asyncio.sleep(min(RETRY_DELAYS_S))
     return found
 
 

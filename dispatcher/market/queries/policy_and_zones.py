@@ -7,7 +7,8 @@ from dispatcher.market.engine.market import Market
 from dispatcher.market.forecasts.week import forecast_week
 from dispatcher.market.shared import job_checks as checks
 from dispatcher.market.surge.multipliers import find_job_kinds
-from dispatcher.pricing.surge import KINDS, NO_SURGE_PERCENT, SurgeField
+from dispatcher.pricing.surge import KINDS, SurgeField
+from dispatcher.pricing.tariffs import NO_SURGE_PERCENT
 from geo.travel.models import TravelTime
 from geo.travel.roads.model import Roads
 from geo.zones.zone_set import Rule, ZoneSet

@@ -9,7 +9,7 @@ from dataclasses import replace
 from itertools import islice
 
 from dispatcher.core.times import SECOND
-from dispatcher.pricing.surge import NO_SURGE_PERCENT
+from dispatcher.pricing.tariffs import NO_SURGE_PERCENT
 from gig.v1 import pb
 from load_tests.simulation.behaviour.orders import Request
 

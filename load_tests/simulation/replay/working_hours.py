@@ -21,8 +21,7 @@ from dispatcher.policy.defaults import get_policy_time_zone
 from dispatcher.pricing import floors
 from dispatcher.pricing.choice import find_usual_rates
 from dispatcher.pricing.prices import Surge, price_job
-from dispatcher.pricing.surge import NO_SURGE_PERCENT
-from dispatcher.pricing.tariffs import compute_trip_price
+from dispatcher.pricing.tariffs import NO_SURGE_PERCENT, compute_trip_price
 from geo.units import Floats
 from gig.v1 import pb
 from load_tests.random_streams import RngStream, draw

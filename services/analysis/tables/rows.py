@@ -16,7 +16,8 @@ from dispatcher.core.times import SECOND, event_occurred_us, timestamp_us
 from dispatcher.explain.index import find_decisions
 from dispatcher.languages.reasons import copy_with_sentences
 from dispatcher.market.state.couriers import WAITING
-from dispatcher.pricing.surge import KINDS, NO_SURGE_PERCENT
+from dispatcher.pricing.surge import KINDS
+from dispatcher.pricing.tariffs import NO_SURGE_PERCENT
 from gig.v1 import pb
 from services.analysis.tables import decoding
 from services.analysis.tables.catalogue import (

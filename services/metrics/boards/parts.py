@@ -5,6 +5,7 @@ markets are added. Queries can use four variables: ``$installation`` (the patter
 ``$market``, ``$__range`` (the selected period) and ``$window`` (the sliding window for time series).
 """
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
@@ -53,6 +54,7 @@ class Span(Enum):
     PRICES = "since the recent price changes"
 
 
+LEGEND_LABEL = re.compile(r"\{\{(\w+)\}\}")
 # Display text for legends such as "{{cause}}", by label and value. Other labels contain names, which are shown as is.
 LABEL_WORDS: Mapping[str, Mapping[str, str]] = {
     "cause": {

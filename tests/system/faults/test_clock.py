@@ -13,8 +13,11 @@ from tests.system.faults.harness import fault_scenario, gig
 
 # Read by every Python process of the server when it starts: the wall clock is the machine's plus the seconds in the
 # file. The monotonic clock does not change, as when somebody sets the clock of a machine.
+# gRPC compares its C library's deadlines with Python's clock. A real jump moves both, so here it moves neither.
 SITE = """
-import time, pathlib
+import time, pathlib, types
+from grpc._cython import cygrpc
+cygrpc.time = types.SimpleNamespace(**vars(time))
 _step = pathlib.Path({step!r})
 _time, _time_ns = time.time, time.time_ns
 def _off():

@@ -14,7 +14,7 @@ from dispatcher.measures import METRICS
 from dispatcher.measures.declaration import MEASURES
 from office.pages.curves import CLOCK, UNLABELLED_HISTORY
 from services.metrics.boards import BOARDS
-from services.metrics.boards.parts import EVENTS, LABEL_WORDS, PanelKind, Span
+from services.metrics.boards.parts import EVENTS, LABEL_WORDS, LEGEND_LABEL, PanelKind, Span
 from services.metrics.grafana import build_dashboard_json
 from tests.support.tools import require_program
 from tests.system.metrics.stored import (
@@ -58,13 +58,16 @@ def test_the_stored_dashboards_are_up_to_date() -> None:
 def test_the_models_of_grafanas_schema_know_every_field_of_the_panels_and_variables(uid: str) -> None:
     register_default_plugins()
     stored = DASHBOARDS[uid] | {"annotations": {}}  # the schema lacks the fields of Prometheus's annotations
-    assert json.loads(JSONEncoder().encode(Dashboard.from_json(stored))) == stored
+    model = Dashboard.from_json(stored)
+    for link in model.links:
+        link.placement = None  # the SDK always adds one
+    assert json.loads(JSONEncoder().encode(model)) == stored
 
 
 def test_every_dashboard_marks_events_and_links_to_the_operators_page() -> None:
     for board in DASHBOARDS.values():
         assert [mark["name"] for mark in board["annotations"]["list"]] == ["Policy changes", "Restarts", "Failovers"]
-        assert "${page}/?market=${market}" in [link["url"] for link in board["links"]]
+        assert "${page}/?market=${market}" in [link.get("url") for link in board["links"]]
 
 
 def test_every_selector_of_every_dashboard_is_limited_to_one_installation() -> None:
@@ -151,8 +154,8 @@ def test_a_panel_of_a_gauge_names_the_window_of_its_measure() -> None:
 
 
 def test_legends_have_words_for_all_labels_but_names() -> None:
-    labels = {legend.strip("{}") for panel in DECLARED.values() for legend in panel.queries if "{" in legend}
-    assert labels - {"area", "method", "parameter", "reason", "version", "role", "vehicle"} == set(LABEL_WORDS)
+    labels = set(LEGEND_LABEL.findall(" ".join(legend for panel in DECLARED.values() for legend in panel.queries)))
+    assert labels - {"area", "kind", "method", "parameter", "reason", "version", "role", "vehicle"} == set(LABEL_WORDS)
 
 
 # --- Known values

@@ -398,7 +398,8 @@ async def test_every_alert_links_to_its_section_of_the_served_runbook() -> None:
         page = await (await client.get("/runbook")).text()
 
     sections = dict(re.findall(r'<h3 id="(\w+)">(.*?)(?=<h3|</main>)', page, re.DOTALL))
-    assert set(sections) == {rule["alert"] for rule in ALERTS}
+    # The dashboards list a rebuild with the alerts, although nobody is notified of it.
+    assert set(sections) == {rule["alert"] for rule in ALERTS} | {"MeasuresRebuilding"}
     for rule in ALERTS:
         assert rule["annotations"]["runbook_url"] == "{{ $externalLabels.page }}/runbook#" + rule["alert"]
         assert re.findall(r"<strong>(\w+)", sections[rule["alert"]]) == ["Impact", "Diagnosis", "Remedy"]

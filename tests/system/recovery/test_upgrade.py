@@ -46,6 +46,7 @@ from tests.support.logs import violations
 from tests.support.market.offers import rerun_rounds, why
 from tests.support.market.scheduling import confirm, until_pickup
 from tests.support.market_folder import MarketFolder
+from tests.support.processes import until
 from tests.support.receiving import receiving
 from tests.support.versions import V0_3_0, V0_4_0, V0_5_0, V0_6_0, V0_7_0, V0_8_0, V0_9_0, load_dump
 from tests.system.in_process import NO_LIMITS, ServerTask, new_database
@@ -95,6 +96,14 @@ class Directory:
 
     async def events(self) -> list[pb.Event]:
         return [event async for event in LogReader(self.connection, "main").read()]
+
+
+async def rebuilt_measures(operator: AsyncOperatorClient) -> pb.GetMarketMeasuresResponse:
+    async def is_rebuilt() -> bool:
+        return not (await operator.call(pb.GetMarketRequest())).market.is_rebuilding_measures
+
+    await until(is_rebuilt)
+    return await operator.call(pb.GetMarketMeasuresRequest())
 
 
 @pytest.fixture
@@ -295,7 +304,7 @@ async def test_the_announcement_and_the_open_ride_carry_over(directory: Director
         directory.operator(server) as operator,
         directory.courier(server, "cy") as cy,
     ):
-        assert not (await operator.call(pb.GetMarketMeasuresRequest())).HasField("audit")
+        assert not (await rebuilt_measures(operator)).HasField("audit")
         announced = (await operator.call(pb.GetPolicyRequest())).announced
         await complete_the_ride(directory, operator, cy)
 
@@ -525,7 +534,7 @@ async def test_the_tracking_link_still_opens_its_job(directory: Directory) -> No
 async def test_the_stored_audit_is_served_unchanged_unless_a_migration_drops_it(directory: Directory) -> None:
     [(_, stored)] = await directory.connection.fetch("TABLE audit_summary")
     async with directory.server() as server, directory.operator(server) as operator:
-        measures = await operator.call(pb.GetMarketMeasuresRequest())
+        measures = await rebuilt_measures(operator)
 
     is_kept = bool(await directory.connection.fetch("TABLE audit_summary"))
     assert measures.audit == (pb.AuditSummary.FromString(stored) if is_kept else pb.AuditSummary())

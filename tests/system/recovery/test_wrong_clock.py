@@ -20,9 +20,9 @@ from tests.system.in_process import new_database
 # The schema of the last release that did not store when a market was served.
 DOWNGRADE = """
 ALTER TABLE market DROP served_time, DROP confirmed_time;
-ALTER TABLE webhook DROP job_cursor;
-DROP INDEX address_point_name;
-DROP TABLE installation, uncounted_time;
+ALTER TABLE webhook DROP job_cursor, DROP job_sequence;
+DROP INDEX address_point_name, account_entry_by_holder;
+DROP TABLE installation, uncounted_time, mention, log_index;
 DELETE FROM migration WHERE number >= 32
 """
 

@@ -17,7 +17,7 @@ from dispatcher.measures.declaration import (
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit, label_plainly
-from dispatcher.pricing.surge import NO_SURGE_PERCENT
+from dispatcher.pricing.tariffs import NO_SURGE_PERCENT
 from gig.v1 import pb
 
 KINDS = ("offer", "price", "surge", "score", "standing", "exclusion", "contest", "flag", "intervention", "change")
