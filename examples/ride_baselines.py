@@ -52,7 +52,7 @@ RULES = {
     for variant in (
         research.Variant("rides", "rides"),
         research.Variant("oldest-first", research.load_policy("rides", NO_LIMITS | {"matching.weights.job_age": 5.0})),
-        research.Variant("look-ahead", research.load_policy("rides", {"matching.forward.horizon": "300s"})),
+        research.Variant("look-ahead", research.load_policy("rides", {"matching.forward.horizon": "5min"})),
         research.Variant("repositioning", "rides", advice=follow_demand),
     )
 }

@@ -21,6 +21,7 @@ from dispatcher.core.toml_files import parse_toml, read_toml_text
 from dispatcher.core.validation import Violation, find_message_violations
 from dispatcher.core.validation.json_values import find_json_violations
 from dispatcher.policy.defaults import fill_in, get_policy_time_zone
+from dispatcher.policy.durations import convert_durations, to_api_duration
 from dispatcher.policy.overrides import Tables, apply_overrides
 from dispatcher.policy.recorded_amounts import RECORDED, adapt_to_statute, reject_ignored_changes, uses_recorded_amounts
 from dispatcher.policy.retention import inherit_retention, limit_inherited_coarsening
@@ -122,7 +123,7 @@ def _load_preset(name: str) -> pb.Policy:
 
 
 def parse(text: str, origin: str, running: pb.Policy | None = None, path: Path | None = None) -> pb.Policy:
-    """Parse a policy from TOML. Keys are the protobuf field names, and durations are strings such as "2s".
+    """Parse a policy from TOML. Keys are the protobuf field names, and durations are strings such as "2h".
 
     Args:
         text: The TOML source. ``extends = "plain"`` inherits from a preset, and ``remove = ["surge"]`` drops inherited
@@ -236,7 +237,7 @@ def _resolve_tables(current_tables: Tables, changes: Tables, origin: str, files:
     ``files`` lists the files being read, ending with this one. If it is empty, only presets can be extended, so that
     text sent to a server never makes it open a file.
     """
-    changes = dict(changes)
+    changes = convert_durations(changes, to_api_duration)
     base = changes.pop("extends", None)
     new_rates = changes.pop("new_rates", [])
 

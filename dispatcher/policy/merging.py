@@ -17,6 +17,7 @@ from dispatcher.core.price_lists import SURCHARGE_FIELDS
 from dispatcher.core.validation.json_values import AS_STRINGS
 from dispatcher.policy.defaults import with_defaults
 from dispatcher.policy.document import Difference, diff_policies, list_parameters, strip_indices
+from dispatcher.policy.durations import convert_durations, to_file_duration
 from dispatcher.policy.loading import DEFAULT, ROW_KEYS, load, preset_names
 from dispatcher.policy.overrides import Tables, is_amount
 from gig.v1 import pb
@@ -171,20 +172,24 @@ def export_policy(name_or_path: str) -> str:
     text = Path(name_or_path).read_text("utf-8-sig")
     if tomlkit.parse(text).get("extends") in (None, *preset_names()):
         return text
-    return tomlkit.dumps(_read_policy(policy))
+    return format_policy(policy)
 
 
 def format_policy(policy: pb.Policy) -> str:
     """Return the text of a policy file that states every parameter of a policy, and extends nothing."""
-    return tomlkit.dumps(_read_policy(policy))
+    return tomlkit.dumps(_to_file_tables(policy))
 
 
 def write_changes(text: str, old: pb.Policy, new: pb.Policy) -> str:
     """Apply the changes from ``old`` to ``new`` to a policy file's text, preserving its comments and layout."""
     document = tomlkit.parse(text)
-    if removed_paths := _write_table(document, _read_policy(old), _read_policy(new)):
+    if removed_paths := _write_table(document, _to_file_tables(old), _to_file_tables(new)):
         document["remove"] = list(dict.fromkeys([*document.get("remove", ()), *removed_paths]))
     return tomlkit.dumps(document)
+
+
+def _to_file_tables(policy: pb.Policy) -> Tables:
+    return convert_durations(_read_policy(policy), to_file_duration)
 
 
 def _write_table(table: Any, old: Tables, new: Tables) -> list[str]:

@@ -4,10 +4,7 @@ A shorter period destroys data, and a longer one breaks what people were told, s
 if a file states them.
 """
 
-from contextlib import suppress
-
-from google.protobuf.duration_pb2 import Duration
-
+from dispatcher.policy.durations import parse_seconds
 from dispatcher.policy.overrides import Tables
 
 RETENTION_FIELDS = ("coarsen_after", "coarse_decimals", "expire_after")
@@ -31,13 +28,7 @@ def limit_inherited_coarsening(tables: Tables, changes: Tables) -> Tables:
         return tables
 
     privacy = tables["privacy"]
-    with suppress(ValueError):  # validation reports a malformed duration
-        if _parse_ns(privacy.get("coarsen_after")) > _parse_ns(privacy["expire_after"]):
-            return tables | {"privacy": privacy | {"coarsen_after": privacy["expire_after"]}}
+    coarsen_s, expire_s = (parse_seconds(privacy.get(name)) for name in ("coarsen_after", "expire_after"))
+    if coarsen_s is not None and expire_s is not None and coarsen_s > expire_s:
+        return tables | {"privacy": privacy | {"coarsen_after": privacy["expire_after"]}}
     return tables
-
-
-def _parse_ns(text: object) -> int:
-    duration = Duration()
-    duration.FromJsonString(str(text))
-    return duration.ToNanoseconds()

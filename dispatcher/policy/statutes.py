@@ -7,6 +7,8 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from dispatcher.policy.durations import convert_durations, to_api_duration
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Statute:
@@ -40,7 +42,8 @@ class Statute:
             caveat += f" It errs upwards: {self.overstates}."
 
         floors = [floor | {"rates": _select_rates(city, floor["rates"]), "caveat": caveat} for floor in self.floors]
-        return {"currency_code": self.currency_code, "floors": floors, "pay_period": self.pay_period}
+        tables = {"currency_code": self.currency_code, "floors": floors, "pay_period": self.pay_period}
+        return convert_durations(tables, to_api_duration)
 
 
 def _select_rates(city: str, rates: list[dict[str, Any]]) -> list[dict[str, Any]]:

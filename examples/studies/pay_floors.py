@@ -16,7 +16,7 @@ FLOORS: dict[str, dict[str, Any]] = {
         "floors": [
             {"counts": "COUNTED_WORK_ENGAGED", "settled": "SETTLED_BY_PAY_PERIOD", "rates": [{"per_hour": 5000}]}
         ],
-        "pay_period.length": "604800s",
+        "pay_period.length": "7d",
     },
     "$30 an online hour": {
         "floors": [{"counts": "COUNTED_WORK_ONLINE", "settled": "SETTLED_BY_SHIFT", "rates": [{"per_hour": 3000}]}]

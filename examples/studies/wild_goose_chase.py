@@ -8,7 +8,7 @@ from gig import research
 
 REQUESTS_PER_HOUR = (120, 180, 300)
 SOLVERS = {"first dispatch": "SOLVER_GREEDY_NEAREST", "batch matching": "SOLVER_MIN_COST_FLOW"}
-CHANGES = {"matching.batch_window": "15s", "matching.max_reach": "1800s", "jobs.max_wait": "300s", "surge": None}
+CHANGES = {"matching.batch_window": "15s", "matching.max_reach": "30min", "jobs.max_wait": "5min", "surge": None}
 PANELS = ("rides", "en route to a pickup (s)")
 
 

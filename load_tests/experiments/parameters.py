@@ -11,6 +11,7 @@ from google.protobuf import json_format
 
 from dispatcher.core.errors import PolicyError
 from dispatcher.policy import apply_changes
+from dispatcher.policy.durations import to_api_duration
 from gig.v1 import pb
 from load_tests.traces.errors import TraceError
 
@@ -50,8 +51,8 @@ def parse_parameter(text: str) -> Parameter:
     if not dots:
         return Parameter(path=path, values=tuple(_parse_value(part) for part in right.split(",")))
 
-    low = NUMBER.fullmatch(low_text)
-    high = NUMBER.fullmatch(high_text)
+    low = NUMBER.fullmatch(to_api_duration(low_text))
+    high = NUMBER.fullmatch(to_api_duration(high_text))
     if low is None or high is None or low["unit"] != high["unit"] or float(low["number"]) >= float(high["number"]):
         raise TraceError(
             f"--vary {text!r}: expected a range from a smaller to a larger number, such as 2s..60s or 100..250"

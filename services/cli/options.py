@@ -53,6 +53,7 @@ def with_settings(
     kind: type[Settings] = Settings,
     texts: Mapping[str, str] = MappingProxyType({}),
     without_default: Collection[str] = (),
+    headings: Mapping[str, str] = MappingProxyType({}),
 ) -> Callable[[Callable[..., object]], Callable[..., None]]:
     """Return a decorator that adds --config and an option for each named setting to a command.
 
@@ -64,6 +65,7 @@ def with_settings(
         kind: The settings class.
         texts: Help text overrides, for settings whose meaning differs from that in `gig serve`.
         without_default: Settings whose default does not apply to this command, and so is hidden from the help.
+        headings: The heading under which the help lists each setting.
     """
 
     def decorate(command: Callable[..., object]) -> Callable[..., None]:
@@ -81,7 +83,9 @@ def with_settings(
 
         options: dict[str, Any] = {"config": ConfigFile}
         for name in names:
-            options[name] = _build_option(name, kind, texts.get(name), has_default=name not in without_default)
+            options[name] = _build_option(
+                name, kind, texts.get(name), headings.get(name), has_default=name not in without_default
+            )
         setting_parameters = [
             Parameter(name, Parameter.KEYWORD_ONLY, default=None, annotation=option) for name, option in options.items()
         ]
@@ -131,13 +135,16 @@ def with_options(name: str, factory: Callable[..., object], command: Callable[..
     return run
 
 
-def _build_option(name: str, settings_class: type[Settings], help_text: str | None, *, has_default: bool) -> Any:
+def _build_option(
+    name: str, settings_class: type[Settings], help_text: str | None, heading: str | None, *, has_default: bool
+) -> Any:
     """Build the Typer annotation for a setting's option.
 
     Args:
         name: The setting's name.
         settings_class: The class that declares the setting.
         help_text: The option's help text, or None to use the setting's description.
+        heading: The heading under which the help lists the option, or None for the general one.
         has_default: Whether to show the setting's default in the help.
     """
     field = settings_class.model_fields[name]
@@ -152,7 +159,12 @@ def _build_option(name: str, settings_class: type[Settings], help_text: str | No
     if default and default is not PydanticUndefined:
         show_default = f"{default} {Unit.get_name(field)}".strip()
 
-    option = typer.Option(f"--{name.replace('_', '-')}", help=help_text or field.description, show_default=show_default)
+    option = typer.Option(
+        f"--{name.replace('_', '-')}",
+        help=help_text or field.description,
+        show_default=show_default,
+        rich_help_panel=heading,
+    )
     return Annotated[option_type | None, option]
 
 

@@ -32,7 +32,7 @@ PANELS = (
     lines("Window", "", Unit.SECONDS, f"delta({CLOCK}[$window])"),
     lines("Clock", "", Unit.SECONDS, CLOCK),
     lines("Infinite", "", Unit.COUNT, f"{CLOCK} / 0"),
-    lines("Words", "", Unit.COUNT, {"{{stop}}": f'label_replace({CLOCK}, "stop", "dropoff", "", "")'}),
+    lines("Words", "", Unit.COUNT, {"{{market}}: {{stop}}": f'label_replace({CLOCK}, "stop", "dropoff", "", "")'}),
     number("Markets", "", Unit.COUNT, "count(gig_policy_version)"),
     number("Ambiguous", "", Unit.COUNT, "gig_policy_version + on () gig_policy_version"),
     build_alerts_panel("Alerts", "$market"),
@@ -112,7 +112,7 @@ async def test_a_panel_without_a_result_leaves_the_others_their_values_and_words
     panels = (await fetch(url))["panels"]
     assert (panels["Infinite"], panels["Ambiguous"]) == ([], None)
     assert panels["Markets"][0]["values"] == [len(MARKETS) + 1]
-    assert panels["Words"][0]["legend"] == "drop-off"
+    assert panels["Words"][0]["legend"] == "main: drop-off"
 
 
 async def test_an_operator_of_one_market_gets_nothing_of_another_even_if_its_id_matches_as_a_pattern(url: str) -> None:
