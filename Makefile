@@ -14,10 +14,11 @@ LOCK := $(UV) pip compile --quiet --universal --python-version $(shell cat .pyth
 # Packages are not byte-compiled during installation, so let Python cache the bytecode on first import.
 unexport PYTHONDONTWRITEBYTECODE
 
-CHECKS := check-types check-web check-style check-imports check-schema check-effort
+CHECKS := check-types check-web check-style check-imports check-schema check-effort check-reference
 
 .PHONY: run install test test-critical test-system test-system-parallel test-system-alone test-servers test-pages \
-	test-slow coverage docs dashboards messages setup setup-system format check $(CHECKS) check-wheel audit lock clean
+	test-slow coverage docs reference dashboards messages setup setup-system format check $(CHECKS) check-wheel audit \
+	lock clean
 
 run: $(VENV)/.demo
 	@$(VENV)/bin/gig demo
@@ -82,6 +83,10 @@ coverage: setup
 docs: setup
 	$(VENV)/bin/python -m docs.site
 
+# Generate the two pages of the reference that are committed: the measures and the error reasons.
+reference: setup
+	$(VENV)/bin/python -m docs.site.committed
+
 # Install the development and research dependencies.
 setup: $(VENV)/.ready
 
@@ -96,19 +101,19 @@ $(VENV)/.uv: locks/uv.lock locks/create_venv.py .python-version
 # Install the packages in the given lock file, the Manhattan dataset, the project itself, PostgreSQL and Prometheus.
 define install
 	@$(INSTALL_LOCKED) $(1)
-	@$(INSTALL_LOCKED) locks/data.lock || echo "The data of Manhattan could not be installed; a generated city stands in."
+	@$(INSTALL_LOCKED) locks/data.lock || echo "Could not install the Manhattan dataset, so the demo will use a generated city."
 	@$(INSTALL) --no-build-isolation --reinstall --editable .
 	@$(VENV)/bin/gig postgres install >/dev/null || $(VENV)/bin/gig postgres find
-	@$(VENV)/bin/gig observe --install >/dev/null || echo "Without Prometheus, the dashboards have no curves."
+	@$(VENV)/bin/gig observe --install >/dev/null || echo "Could not install Prometheus, so the dashboards will have no charts. To retry, run: $(VENV)/bin/gig observe --install"
 endef
 
 $(VENV)/.demo: locks/demo.lock locks/data.lock $(PROJECT) | $(VENV)/.uv
-	@echo "Installing the server and its demonstration into $(VENV)."
+	@echo "Installing the server and the demo into $(VENV)."
 	$(call install,locks/demo.lock)
 	@touch $@
 
 $(VENV)/.ready: locks/dev.lock locks/data.lock $(PROJECT) | $(VENV)/.uv
-	@echo "Installing gig-dispatch with its tools for development and research into $(VENV)."
+	@echo "Installing gig-dispatch and its development and research tools into $(VENV)."
 	$(call install,locks/dev.lock)
 	@touch $(VENV)/.demo $@
 
@@ -169,6 +174,9 @@ check-schema: setup
 
 check-effort: setup
 	$(VENV)/bin/python -m tests.effort
+
+check-reference: setup
+	$(VENV)/bin/python -m docs.site.committed --check
 
 # Check that the server and client work when installed outside the checkout.
 check-wheel: setup

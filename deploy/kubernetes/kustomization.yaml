@@ -14,4 +14,4 @@ images:
   - name: gig-dispatch
     # Your registry, with the image that deploy/Containerfile builds.
     newName: registry.example.org/gig-dispatch
-    newTag: "0.9.0"
+    newTag: "0.10.0"

@@ -148,7 +148,7 @@ def read_log(path: Path) -> Generator[pb.Event]:
     events = read_log_part(path, 0)
     first = next(events, None)
     if first is None:
-        raise LogFileError(f"{path}: is empty: export the log again with gig log export")
+        raise LogFileError(f"{path} is empty: export the log again with gig log export")
 
     yield first
     yield from events

@@ -5,8 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from dispatcher.measures.report import format_catalogue
-from docs.site import commands, contract, errors, python, settings, tables
+from docs.site import commands, contract, python, settings, tables
 from docs.site.links import find_broken_links
 
 ROOT = Path(__file__).parents[2]
@@ -30,14 +29,12 @@ def gather_pages() -> None:
     pages = {
         "settings": settings.render_page(),
         "commands": commands.render_page(),
-        "errors": errors.render_page(errors.find_reasons()),
         "python": python.render_page(),
         "tables": tables.render_page(),
         **contract.render_pages(ROOT),
     }
     for name, text in pages.items():
         (reference / f"{name}.md").write_text(text, "utf-8")
-    (PAGES / "docs/measures.md").write_text(format_catalogue(), "utf-8")
 
 
 def main() -> int:

@@ -98,7 +98,7 @@ def _read_table(
             texts = pa.table({column.name: _to_text(column) for column in table if not column.dtype.is_nested()})
             table = pl.DataFrame(rename_columns(path, texts, origins)).drop(mapped - origins.keys())
     except (OSError, pa.ArrowException, pl.exceptions.PolarsError) as error:
-        raise TraceError(f"{path}: is not a readable CSV or Parquet table ({error})") from None
+        raise TraceError(f"{path} is not a readable CSV or Parquet table ({error})") from None
 
     names = [name for name, kind in (OFFER_INPUTS | dict(CANDIDATES)).items() if kind.is_numeric()] + list(by)
     cells = pa.table({name: _to_text(table[name]) for name in names if table.schema.get(name) == pl.String})

@@ -185,7 +185,7 @@ def _read_day(path: Path) -> Instance | Trace:
 
     instance = read_instance(path)
     if not instance.orders:
-        raise TraceError(f"{path / MDRP_ORDERS}: has no orders")
+        raise TraceError(f"{path / MDRP_ORDERS} has no orders")
     return instance
 
 

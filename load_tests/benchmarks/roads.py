@@ -87,7 +87,7 @@ class City:
         self.table = RoadTable(path)
         self.profile = profile
         if profile not in self.table.profiles:
-            raise RoadsError(f"--prepared {path}: has no profile {profile.name.lower()}; choose another --profile")
+            raise RoadsError(f"--prepared {path} has no profile {profile.name.lower()}; choose another --profile")
 
         self._cells = load_tables(path)[0][profile]
         self._centres = cKDTree(on_sphere(*self._cells.centres.T))

@@ -177,7 +177,7 @@ def calibrate(
 
         check_roads_option(trace, roads, without_roads=without_roads)
         if not published_values and not any(values.size for values in extract_recorded_quantities(trace).values()):
-            fail(f"{path}: has no recorded waits, trips, fares or pay to compare with", FAILED)
+            fail(f"{path} has no recorded waits, trips, fares or pay to compare with", FAILED)
         require_requests(trace)
         for note, count in tally.noted.items():
             if note.startswith((FARE, PAY)):

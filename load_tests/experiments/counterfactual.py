@@ -142,7 +142,7 @@ def read_rules(log: Path) -> Rules:
             )
 
     if not policies:
-        raise TraceError(f"{log}: has no policy; pass a complete log, as written by `gig log export`")
+        raise TraceError(f"{log} has no policy; pass a complete log, as written by `gig log export`")
 
     zone = get_policy_time_zone(policies[-1])
     return Rules(
@@ -394,7 +394,7 @@ def _build_changed_policy(rules: Rules, policy: pb.Policy, change: list[str] | N
     for text in change or []:
         parameter = parse_parameter(text)
         if len(parameter.values) != 1:
-            fail(f"--set {text!r}: expected one value", USAGE)
+            fail(f"--set {text!r}: give exactly one value, as in --set matching.batch_window=30s", USAGE)
         values[parameter.path] = parameter.values[0]
 
     return with_values(policy, values)

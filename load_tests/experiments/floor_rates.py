@@ -71,7 +71,7 @@ def _use_rates_on(floors: Iterable[pb.PayFloor], written_day: str, text: str) ->
     if not dated_floors:
         raise PolicyError(f"{text}: rates_on needs a pay floor with dated rates: add +statute=NAME")
     if day < (start_day := min(map(find_start_day, dated_floors))):
-        raise PolicyError(f"{text}: there are no rates on {day}; the first are of {start_day}")
+        raise PolicyError(f"{text}: there are no rates on {day}; the earliest start on {start_day}")
     if last_days := [rate.row.last_day for rate in find_doubtful_rates(dated_floors, day) if rate.is_expired]:
         raise PolicyError(f"{text}: no rates are known for {day}; the previous ones end on {min(last_days)}")
 

@@ -50,10 +50,10 @@ def read_parquet_table(path: Path, max_rows: int = MAX_ROWS) -> pa.Table:
             check_row_count(path, metadata.num_rows, max_rows)
             declared = sum(metadata.row_group(index).total_byte_size for index in range(metadata.num_row_groups))
             if declared > MAX_BYTES or _estimate_decoded_bytes(path, file) > MAX_BYTES:
-                raise TraceError(f"{path}: is larger than {MAX_BYTES >> 30} GiB when unpacked: keep fewer columns")
+                raise TraceError(f"{path} is larger than {MAX_BYTES >> 30} GiB when unpacked: keep fewer columns")
             return file.read()
     except ARROW_ERRORS as error:
-        raise TraceError(f"{path}: cannot be read as Parquet: {error}") from error
+        raise TraceError(f"{path} cannot be read as Parquet: {error}") from error
 
 
 def _estimate_decoded_bytes(path: Path, file: pq.ParquetFile) -> int:
@@ -76,7 +76,7 @@ def _estimate_decoded_bytes(path: Path, file: pq.ParquetFile) -> int:
 def check_row_count(path: Path, rows: int, max_rows: int = MAX_ROWS) -> None:
     """Raise TraceError if a table has too many rows to be kept in memory."""
     if rows > max_rows:
-        raise TraceError(f"{path}: has more than {max_rows:,} rows: select a shorter period")
+        raise TraceError(f"{path} has more than {max_rows:,} rows: select a shorter period")
 
 
 def read_parquet_names(path: Path) -> set[str]:

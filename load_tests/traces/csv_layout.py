@@ -180,7 +180,7 @@ def rename_columns(path: Path, table: pa.Table, origins: Mapping[str, Origin]) -
         for part in parts:
             if normalise_name(part) not in table.column_names:
                 available = ", ".join(table.column_names)
-                raise TraceError(f"{path}: has no column {part!r}, which the layout maps to {name}; found: {available}")
+                raise TraceError(f"{path} has no column {part!r}, which the layout maps to {name}; found: {available}")
         columns[name] = pc.binary_join_element_wise(*(table[normalise_name(part)] for part in parts), " ")
 
     return pa.table(columns)

@@ -69,16 +69,16 @@ def _check_gzip(path: Path, _max_bytes: int, _modified_ns: int) -> None:
     with path.open("rb") as packed, gzip.open(packed) as file:
         if packed.peek(2)[:2] != GZIP_MAGIC:
             raise TraceError(
-                f"{path}: is not a gzip file: if it is already unpacked, remove {path.suffix} from its name"
+                f"{path} is not a gzip file: if it is already unpacked, remove {path.suffix} from its name"
             )
 
         try:
             if file.read(2) == GZIP_MAGIC:
-                raise TraceError(f"{path}: is compressed twice: unpack it first")
+                raise TraceError(f"{path} is compressed twice: unpack it first")
             if expands_too_much(path):
                 raise TraceError(f"{path}: {EXPANDS_TOO_MUCH}")
         except READ_ERRORS as error:
-            raise TraceError(f"{path}: is incomplete or damaged ({error}): download or copy it again") from error
+            raise TraceError(f"{path} is incomplete or damaged ({error}): download or copy it again") from error
 
 
 def read_csv_names(path: Path, encoding: str | None = None) -> list[str]:
@@ -103,7 +103,7 @@ def find_encoding(path: Path, code_page: str | None = None) -> str:
         with _open(path) as stream:
             return detect_encoding(stream, code_page)
     except READ_ERRORS as error:
-        raise TraceError(f"{path}: cannot be read: {getattr(error, 'strerror', None) or error}") from error
+        raise TraceError(f"{path} cannot be read: {getattr(error, 'strerror', None) or error}") from error
 
 
 def read_csv_batches(
@@ -127,7 +127,7 @@ def read_csv_batches(
     encoding = encoding or find_encoding(path)
     header, rows = _read_head(path, encoding)
     if header is None:
-        raise TraceError(f"{path}: has no header line")
+        raise TraceError(f"{path} has no header line")
 
     separator = header.separator
     names = [normalise_name(name) for name in header.names]
@@ -160,7 +160,7 @@ def read_csv_batches(
             row_errors.append(f"row {number}: {CUT_OFF}")
             return "error"
         if tally is None:
-            row_errors.append(f"row {number}: has {row.actual_columns} columns, the header has {row.expected_columns}")
+            row_errors.append(f"row {number} has {row.actual_columns} columns, the header has {row.expected_columns}")
             return "error"
 
         tally.rows += 1
@@ -200,12 +200,12 @@ def read_csv_batches(
         if "\n" in last_value.strip() and not read_tail().rstrip().endswith('"'):
             raise TraceError(f"{path}, row {rows_read}: {UNCLOSED_QUOTE}")
     except UnicodeError as error:
-        raise TraceError(f"{path}: is not all in the encoding {encoding}: save it as UTF-8") from error
+        raise TraceError(f"{path} is not all in the encoding {encoding}: save it as UTF-8") from error
     except ARROW_ERRORS as error:
         if row_errors:
             raise TraceError(f"{path}, {row_errors[0]}") from None
         raise TraceError(
-            f"{path}: cannot be read as CSV separated by {SEPARATORS[separator]}, after row {rows_read}: {error}"
+            f"{path} cannot be read as CSV separated by {SEPARATORS[separator]}, after row {rows_read}: {error}"
         ) from error
     finally:
         del file, drop_or_refuse

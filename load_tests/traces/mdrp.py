@@ -88,7 +88,7 @@ class Instance:
 def read_instance(folder: Path) -> Instance:
     """Read an instance from a folder of four text files, raising TraceError if any is missing or invalid."""
     if not folder.is_dir():
-        raise TraceError(f"{folder}: not a folder; an MDRP instance is a folder with orders.txt and three more files")
+        raise TraceError(f"{folder} is not a folder. An MDRP instance is a folder with orders.txt and three more files")
 
     restaurants = {
         name: Restaurant(name, row.number("x"), row.number("y"))

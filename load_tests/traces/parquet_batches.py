@@ -76,7 +76,7 @@ def read_parquet_batches(
                 }
                 yield Batch(row_numbers, pa.table(arrays))
     except ARROW_ERRORS as error:
-        raise TraceError(f"{path}: cannot be read as Parquet: {error}") from error
+        raise TraceError(f"{path} cannot be read as Parquet: {error}") from error
 
 
 def scan_rows(

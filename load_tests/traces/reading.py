@@ -113,7 +113,7 @@ class Trace:
 def find_format(path: Path, name: str | None = None) -> Format:
     """Look up a format by name, or detect it from the file if ``name`` is None. Raise TraceError if none matches."""
     if path.suffix.lower() in WORKBOOKS:
-        raise TraceError(f"{path}: is a workbook; open it, save the sheet as CSV, and pass that file")
+        raise TraceError(f"{path} is a workbook; open it, save the sheet as CSV, and pass that file")
 
     if name is not None:
         for trace_format in FORMATS:
@@ -131,7 +131,7 @@ def find_format(path: Path, name: str | None = None) -> Format:
     advice = ""
     if is_csv(path) and read_csv_names(path):
         advice = f"; map your column names in {layout_path(path).name}"
-    raise TraceError(f"{path}: not in any of the formats {_list_formats()}{_suggest_format(path)}{advice}")
+    raise TraceError(f"{path} is not in any of the formats {_list_formats()}{_suggest_format(path)}{advice}")
 
 
 def open_trace(
@@ -157,7 +157,7 @@ def open_trace(
 
     trace_format = find_format(path, format_name)
     if options.zones == MANHATTAN and not trace_format.has_taxi_zones(path):
-        raise TraceError(f"{path}: has no taxi zones, so --zones manhattan cannot select its trips; omit the option")
+        raise TraceError(f"{path} has no taxi zones, so --zones manhattan cannot select its trips; omit the option")
 
     source = trace_format.open(path, options, report)
     source.batches = _drop_impossible_times(source.batches, source.tally)

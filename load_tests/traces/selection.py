@@ -70,7 +70,7 @@ def select_requests(path: Path, batches: Iterator[pa.Table], options: ReadOption
     if is_unknown and tally.dropped[OTHER_COMPANY]:
         where = " in the time range" if has_range else ""
         advice = f"choose one of {', '.join(sorted(tally.companies))}" if tally.companies else "it records no companies"
-        raise TraceError(f"{path}: has no trips of the company {options.company!r}{where}; {advice}")
+        raise TraceError(f"{path} has no trips of the company {options.company!r}{where}; {advice}")
 
 
 def _fold_company(text: str) -> str:

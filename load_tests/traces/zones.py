@@ -139,7 +139,7 @@ def read_zones(path: Path, seed: int) -> ZonePoints:
     except TraceError as error:
         raise TraceError(f"{path}: {error}") from error
     except READ_ERRORS as error:
-        raise TraceError(f"{path}: cannot be read as zones: {error}") from error
+        raise TraceError(f"{path} cannot be read as zones: {error}") from error
 
 
 def draw_zone_points(
@@ -298,7 +298,7 @@ def _parse_zone_numbers(features: list[Feature]) -> Iterator[int]:
         raw_number = values[name] if name else feature.identity
         if raw_number is None:
             raise TraceError(
-                f"feature {feature.index}: has no zone number; expected one of the properties {', '.join(ID_NAMES)},"
+                f"feature {feature.index} has no zone number; expected one of the properties {', '.join(ID_NAMES)},"
                 f" found: {', '.join(values) or 'none'}"
             )
         yield _parse_zone_number(raw_number, f"feature {feature.index}", name or "id")

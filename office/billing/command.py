@@ -163,9 +163,9 @@ def settle(
     partial_amount = None if amount is None else _parse_amount(amount, response.currency_code)
     max_amount = abs(periods[0].amounts.open) if person and len(periods) == 1 else 0
     if partial_amount and not max_amount:
-        fail("--amount: needs --person, and --account if several are open", USAGE)
+        fail("--amount settles one account: add --person, and --account if they have several", USAGE)
     if partial_amount and partial_amount > max_amount:
-        fail(f"--amount: cannot exceed the balance of {money.format_money(max_amount, response.currency_code)}", USAGE)
+        fail(f"--amount cannot exceed the balance of {money.format_money(max_amount, response.currency_code)}", USAGE)
 
     for open_account in dict.fromkeys(period.account for period in periods):
         _print_periods(response, open_account, periods, zone)

@@ -216,7 +216,7 @@ def _check_file_size(file: Path) -> None:
     options = pb.ImportJobsRequest.DESCRIPTOR.fields_by_name["content"].GetOptions()
     rules = options.Extensions[validate_pb2.field]
     if file.stat().st_size > rules.bytes.max_len:
-        fail(f"{file}: is larger than {rules.bytes.max_len // 1024} KiB: split it, or delete unused columns", USAGE)
+        fail(f"{file} is larger than {rules.bytes.max_len // 1024} KiB: split it, or delete unused columns", USAGE)
 
 
 _STATUSES = {

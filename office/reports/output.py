@@ -22,7 +22,7 @@ def resolve_language(language: str | None) -> str:
         return choose_language_code(locale)
 
     if language not in CODES:
-        fail(f"--language: must be one of {', '.join(CODES)}, not {language!r}", USAGE)
+        fail(f"--language must be one of {', '.join(CODES)}, not {language!r}", USAGE)
     return language
 
 

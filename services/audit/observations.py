@@ -160,13 +160,19 @@ def share_columns(observations: Observations, names: Iterable[str]) -> Observati
 
 def _check_attribute(name: str, columns: Sequence[pl.Series]) -> None:
     if name not in TESTABLE and name in (*OFFERS, *CANDIDATES, "courier", "declined_earlier", "recipient_id", "*"):
-        raise AuditError(f"by {name}: the models already use this column. Choose an attribute such as a group or tip")
+        raise AuditError(
+            f"cannot group by {name}: the models already use this column. Choose an attribute such as a group or tip"
+        )
     if not columns:
-        raise AuditError(f"by {name}: there is no such column. Run the audit without it to list the unused columns")
+        raise AuditError(
+            f"cannot group by {name}: there is no such column. Run the audit without it to list the unused columns"
+        )
 
     for column in columns:
         if not column.dtype.is_numeric() and (count := column.drop_nulls().n_unique()) > MAX_CATEGORIES:
-            raise AuditError(f"by {name}: has {count:,} categories. Merge them into at most {MAX_CATEGORIES}")
+            raise AuditError(
+                f"cannot group by {name}: it has {count:,} categories. Merge them into at most {MAX_CATEGORIES}"
+            )
 
 
 @dataclass(frozen=True, slots=True)

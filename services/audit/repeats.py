@@ -41,4 +41,4 @@ class RepeatCheck:
                 in_common[first_name] += sums["distinct"] + (EXACT_TIME_WEIGHT - 1) * sums["exact"]
             if first_name != name and in_common[first_name] >= MIN_DISTINCT_TRIPS:
                 when = f" on {day}" if day else ""
-                raise AuditError(f"{name}: has the same trips{when} as {first_name}. Pass each trip only once")
+                raise AuditError(f"{name} has the same trips{when} as {first_name}. Pass each trip only once")

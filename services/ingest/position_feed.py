@@ -11,6 +11,7 @@ import numpy as np
 
 from geo.units import Ints
 from gig.v1 import pb
+from services.ingest.known_positions import KnownPositions
 from services.ingest.positions import Positions
 from services.ingest.trail import SLOTS, TRAIL_RECORD
 
@@ -81,7 +82,7 @@ class PositionFeed:
         return message
 
 
-def apply_changes(positions: Positions, message: pb.PositionChanges) -> Ints:
+def apply_changes(positions: KnownPositions, message: pb.PositionChanges) -> Ints:
     """Apply a message from a PositionFeed, and return the numbers of the couriers in it."""
     live = np.frombuffer(message.live, LIVE_RECORD)
     numbers = live["number"].astype(np.int64)

@@ -59,7 +59,7 @@ def find_violations(instance: CargoInstance, points: list[Waypoint], limits: Lim
 def _check_speed(instance: CargoInstance, vehicle: Vehicle, stops: list[Waypoint]) -> Iterator[str]:
     """Check that the vehicle starts at its given node and time, and never beats the shortest-path travel time."""
     if (stops[0].node, stops[0].at_s) != (vehicle.node, vehicle.early):
-        yield f"vehicle {vehicle.name}: does not start at node {vehicle.node} at {vehicle.early:g} s"
+        yield f"vehicle {vehicle.name} does not start at node {vehicle.node} at {vehicle.early:g} s"
 
     nodes = np.array([stop.node for stop in stops])
     times = np.array([stop.at_s for stop in stops])

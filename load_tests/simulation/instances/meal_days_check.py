@@ -82,7 +82,7 @@ def find_violations(trace: Trace, steps: Sequence[WrittenStep], capacities: Mapp
     """
     judge = trace.metadata.judge
     if judge is None:
-        raise TraceError(f"{trace.metadata.name}: has no rules to check a solution against")
+        raise TraceError(f"{trace.metadata.name} has no rules to check a solution against")
 
     orders = {order["request_id"]: order for order in trace.requests.to_pylist()}
     shifts = {shift["courier_id"]: shift for shift in trace.shifts.to_pylist()}

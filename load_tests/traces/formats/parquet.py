@@ -131,7 +131,7 @@ def _read_batches(path: Path, time_range: TimeRange, tally: Tally, report: Progr
                 keep = duplicates.drop(table["request_id"], keep, tally)
                 yield table if keep.all() else table.filter(pa.array(keep))
     except ARROW_ERRORS as error:
-        raise TraceError(f"{path}: cannot be read as Parquet: {error}") from error
+        raise TraceError(f"{path} cannot be read as Parquet: {error}") from error
 
 
 def _find_invalid_rows(table: pa.Table) -> Iterator[tuple[str, Any]]:
@@ -163,4 +163,4 @@ def _check_schema(path: Path, actual: pa.Schema, expected: pa.Schema) -> None:
     """Raise TraceError unless a file's columns match the schema. Columns in OPTIONAL may be missing."""
     fields = [field for field in expected if field.name in actual.names or field.name not in OPTIONAL]
     if not actual.equals(pa.schema(fields)):
-        raise TraceError(f"{path}: written by another version; convert the trace again")
+        raise TraceError(f"{path} was written by another version: convert the trace again")

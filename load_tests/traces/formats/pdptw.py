@@ -66,7 +66,7 @@ In Sartori and Buriol's cities, couriers have the speed at which the mean leg ta
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> TraceSource:  # noqa: ARG002 - small file
         """Open the trace, raising TraceError if it is unreadable or invalid."""
         if not self.recognises(path):
-            raise TraceError(f"{path}: does not look like {self.title}")
+            raise TraceError(f"{path} does not look like {self.title}")
 
         text = _read_text(path)
         parse = _parse_li_lim if LI_LIM.search(text) else _parse_sartori_buriol
@@ -140,7 +140,7 @@ def _parse_nodes(path: Path, lines: list[str], indexes: range) -> list[Row]:
             nodes.append(node)
 
     if len(nodes) < 3:
-        raise TraceError(f"{path}: needs a depot, a pickup and a delivery")
+        raise TraceError(f"{path} must have at least a depot, a pickup and a delivery")
     return nodes
 
 

@@ -112,7 +112,7 @@ class TaxiZones:
         rows, ends = np.nonzero(np.isin(zones, OTHER_BOROUGHS))
         if rows.size:
             raise TraceError(
-                f"{self.file.path}: has trips outside Manhattan, such as row {row_numbers[rows[0]] + 1} in zone"
+                f"{self.file.path} has trips outside Manhattan, such as row {row_numbers[rows[0]] + 1} in zone"
                 f" {zones[rows[0], ends[0]]}. To keep them, {ZONES_ADVICE}. To keep only the trips within Manhattan,"
                 ' pass --zones manhattan. In Python, pass either as zones="..." to read_trace.'
             )

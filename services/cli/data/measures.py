@@ -99,14 +99,18 @@ async def _parse_window(since: str | None, until: str | None, source: Path | Non
     zone: tzinfo = UTC
     if any(bound and bound.tzinfo is None for bound in (start, end)):
         if source is not None and source.is_fifo():
-            fail("--since and --until: a pipe can be read only once, so add an offset: 2026-01-05T18:00-05:00", USAGE)
+            fail(
+                "cannot look up the time zone of a log in a pipe. "
+                "Give --since and --until an offset, as in 2026-01-05T18:00-05:00",
+                USAGE,
+            )
         zone = await find_log_time_zone(source, settings)
 
     def to_us(bound: datetime) -> int:
         return round(bound.replace(tzinfo=bound.tzinfo or zone).timestamp() * SECOND)
 
     if start and end and to_us(end) <= to_us(start):
-        fail("--until: must be later than --since", USAGE)
+        fail("--until must be later than --since", USAGE)
     return Window(to_us(start) if start else 0, to_us(end) if end else LATEST_US)
 
 

@@ -77,7 +77,7 @@ def tables(
     start = parse_time_option("--since", since, find_zone)
     end = parse_time_option("--until", until, find_zone)
     if start is not None and end is not None and end <= start:
-        fail("--until: must be later than --since", USAGE)
+        fail("--until must be later than --since", USAGE)
     choice = Choice(file_format or Format.PARQUET, real_ids, _to_us(start), _to_us(end))
 
     if any(str(path).startswith(("postgres:/", "postgresql:/")) for path in (out, source)):
@@ -85,9 +85,9 @@ def tables(
 
     if to is not None:
         if file_format is not None:
-            fail("--format: applies only to files, so leave it out with --to", USAGE)
+            fail("--format applies only to files, so leave it out with --to", USAGE)
         if out is not None and (source is not None or out.is_dir() or not out.exists()):
-            fail(f"--to: does not write to a directory, and {out} is not a log file: omit it", USAGE)
+            fail(f"--to does not write to a directory, and {out} is not a log file: omit it", USAGE)
 
         target = _parse_target(to, DEFAULT_SCHEMA if schema is None else schema)
         counts = _load_tables(settings, out, target, choice)
@@ -99,7 +99,7 @@ def tables(
     if out is None:
         fail("specify an output directory, or a database with --to", USAGE)
     if schema is not None:
-        fail("--schema: needs --to", USAGE)
+        fail("--schema applies only to a database: pass its URL with --to", USAGE)
 
     counts = _write_tables(settings, source, out, choice)
     _print_row_counts(counts, {"path": str(out)}, f"Wrote the tables to {out}.", as_json)
@@ -107,7 +107,7 @@ def tables(
 
 def _parse_target(url: str, schema: str) -> Target:
     if not url.startswith(("postgresql://", "postgres://")):
-        fail("--to: must start with postgresql://", USAGE)
+        fail("--to must be a URL that starts with postgresql://", USAGE)
     if not re.fullmatch("(?!pg_)[a-z][a-z0-9_]{0,62}", schema):
         fail("--schema: use up to 63 lower-case letters, digits and _, starting with a letter but not with pg_", USAGE)
     return Target(url, schema)

@@ -37,7 +37,7 @@ def invite(
 ) -> None:
     """Print a single-use link and QR code for signing in on one device."""
     if qr is not None and (qr.suffix not in (".svg", ".png") or not qr.parent.is_dir()):
-        fail("--qr: must be a .svg or .png file in an existing directory", USAGE)
+        fail("--qr must be a .svg or .png file in an existing directory", USAGE)
 
     with server.client() as client:
         response = client.invite(person_id, roles.split(","), timedelta(days=days))

@@ -137,7 +137,7 @@ def init(
 
     has_rates = pay is not None or pay_per_km is not None
     if has_rates and pay_share is not None:
-        fail("--pay-share replaces --pay and --pay-per-km", USAGE)
+        fail("--pay-share replaces --pay and --pay-per-km: leave those out", USAGE)
     pay_as = "share" if pay_share is not None else "rate" if has_rates else None
 
     interview = Interview(

@@ -5,12 +5,12 @@ from dataclasses import dataclass
 
 from dispatcher.core.messages import copy_message
 from dispatcher.market import Market, queries
-from dispatcher.market.queries.tracking import JobCouriers
+from dispatcher.market.state.positions import Phones
 from geo.travel.roads.model import Roads
 from gig.v1 import pb
 from services.calls.call import Call
+from services.ingest.known_positions import KnownPositions
 from services.ingest.position_feed import apply_changes
-from services.ingest.positions import Positions
 from services.runtime.clock import MarketClock
 from services.runtime.event_loop import LoopMonitor
 from services.runtime.failures import Failures
@@ -18,10 +18,9 @@ from services.runtime.metrics import MarketMetrics
 from services.worker.host.applied_event import AppliedEvent
 from services.worker.host.responses import Recipient, finish, get_parties
 from services.worker.host.sign_outs import SignOuts
-from services.worker.streams.eta_scores import EtaScores
+from services.worker.streams.client_views import build_client_views
 from services.worker.streams.publication import publish_to_watchers, update_watchers
 from services.worker.streams.watch_calls import follow_job, serialise_stream
-from services.worker.streams.watches import CourierViews, JobWatches
 
 # An event, and the messages that it generates for couriers.
 Change = tuple[AppliedEvent, list[tuple[str, pb.ConnectResponse]]]
@@ -54,22 +53,12 @@ class StandbyViews:
         self._parts = parts
         self._clock = _WorkerClock()
         self._sign_outs = SignOuts(lambda: market)
-        self._positions = Positions(
-            market=lambda: market,
-            clock=self._clock,
-            failures=parts.failures,
-            notify=lambda _courier_id, _notice: None,
-            renew_grace=lambda _courier_id: None,
-            is_in_grace=lambda _courier_id: False,
-            can_wake=lambda _courier_id: False,
-        )
-        market.enable_gps_checks(self._positions.phones)
+        self._positions = positions = KnownPositions(lambda: market)
+        market.enable_gps_checks(Phones(positions.sightings, positions.index.positions_e7, positions.seen))
         market.use_roads(parts.roads)
-
-        scores = EtaScores(parts.metrics.observe_eta_error)
-        couriers = JobCouriers(lambda: market, self._positions.index, self._positions.trail.get_sightings)
-        self._views = CourierViews(couriers, self._clock, parts.failures, scores)
-        self.watches = JobWatches(lambda: market, self._views, self._clock, lambda: None, scores)
+        self._views, self.watches = build_client_views(
+            lambda: market, positions, self._clock, parts.failures, parts.metrics
+        )
 
     def advance(self, messages: Sequence[pb.PositionChanges], changes: Sequence[Change]) -> None:
         """Apply new positions, then publish the events that the market has applied up to the same moment."""

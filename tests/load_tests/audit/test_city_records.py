@@ -169,7 +169,7 @@ def test_trips_that_are_in_two_files_are_rejected(tmp_path: Path) -> None:
     month = write_trips(tmp_path / "month.parquet", [build_trip(time=DAYS[0]), *rows])
     day = write_trips(tmp_path / "day.csv", rows[::-1])
 
-    with pytest.raises(research.TraceError, match=r"day.csv: has the same trips on 2023-03-13 as .*month.parquet"):
+    with pytest.raises(research.TraceError, match=r"day.csv has the same trips on 2023-03-13 as .*month.parquet"):
         research.audit([month, day])
     with pytest.raises(research.TraceError, match="is listed twice"):
         research.audit([month, month])

@@ -109,7 +109,7 @@ def test_a_sample_depends_only_on_the_seed_and_includes_every_smaller_one(tmp_pa
 
 
 def test_a_day_without_orders_is_refused(tmp_path: Path) -> None:
-    assert "orders.txt: has no orders" in run(write_day(tmp_path / NAME, "orders.txt")).stderr
+    assert "orders.txt has no orders" in run(write_day(tmp_path / NAME, "orders.txt")).stderr
 
 
 @pytest.mark.parametrize("column", ["undeliv_pct", "ctd_mean", "rtp_mean", "cost_per_order"])

@@ -28,7 +28,7 @@ def read_fixture(name: str) -> Trace:
     [
         ("line", "zone 1 has no area"),
         ("zero_area", "zone 1 has no area"),
-        ("null_props", "feature 0: has no zone number"),
+        ("null_props", "feature 0 has no zone number"),
         ("null_geom", "no feature has a geometry"),
         ("empty", "no feature has a geometry"),
         ("text_id", "feature 0: locationid must be a whole number"),

@@ -98,7 +98,7 @@ def test_any_notation_of_centroids_reads_the_same(tmp_path: Path, zones: Path, s
 @pytest.mark.parametrize(
     ("row", "message"),
     [
-        ("7,40.8", "row 5: has 2 columns, the header has 3"),
+        ("7,40.8", "row 5 has 2 columns, the header has 3"),
         ("7,40.8,", "row 5: longitude must be a number from -180 to 180"),
         ("7,north,-73.9", "row 5: latitude must be a number from -90 to 90"),
         ("7,-73.9,240.8", "row 5: longitude must be a number from -180 to 180"),
@@ -132,7 +132,7 @@ def test_a_stray_quote_does_not_swallow_the_following_rows(tmp_path: Path, row: 
     path = tmp_path / "mine.csv"
     path.write_text(csv_of(rows).replace("QUOTE", '"'), "utf-8")
 
-    with pytest.raises(TraceError, match=f"row {row + 1}: has a quote"):
+    with pytest.raises(TraceError, match=f"row {row + 1} has a quote"):
         read_trace(path)
 
 
@@ -162,7 +162,7 @@ def test_a_shift_with_another_number_of_columns_is_an_error_with_its_row(
     (tmp_path / "mine.csv").write_text(csv_of(ROWS), "utf-8")
     names = "courier_id,online_time,offline_time,latitude,longitude"
     (tmp_path / "mine.shifts.csv").write_text("\n".join([names, *map(",".join, rows)]), "utf-8")
-    with pytest.raises(TraceError, match=f"row {before + 1}: has {width} columns, the header has 5"):
+    with pytest.raises(TraceError, match=f"row {before + 1} has {width} columns, the header has 5"):
         read_trace(tmp_path / "mine.csv")
 
 

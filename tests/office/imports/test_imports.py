@@ -377,10 +377,10 @@ async def test_commands_place_and_import_from_the_usual_pickup_and_name_what_is_
     assert "$4.50" in (await gig("import", str(file), "--preview", "--column", "Due=cash"))[1]
     file.write_bytes(b"colour\nred")
     code, output = await gig("import", str(file))
-    assert (code, "orders.csv: has no orders" in output) == (2, True)
+    assert (code, "orders.csv has no orders" in output) == (2, True)
     file.write_bytes(bytes(5 << 20))
     code, output = await gig("import", str(file))
-    assert (code, "orders.csv: is larger than 512 KiB: split it" in output) == (2, True)
+    assert (code, "orders.csv is larger than 512 KiB: split it" in output) == (2, True)
     file.write_bytes(as_csv([["address"], [HOUSE], [OTHER]]))
     code, output = await gig("import", str(file))
     assert (code, "1 placed, 1 already imported, 1 no longer in the file." in output) == (0, True)

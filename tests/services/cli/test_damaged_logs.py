@@ -103,7 +103,7 @@ def test_an_event_that_no_reader_can_use_is_named(tmp_path: Path, command: tuple
 @pytest.mark.parametrize("command", READERS, ids=" ".join)
 def test_an_empty_file_is_no_log(tmp_path: Path, command: tuple[str, ...]) -> None:
     (tmp_path / "day.log").write_bytes(b"")
-    assert "day.log: is empty" in explained(CLI.invoke(APP, [*command, str(tmp_path / "day.log")]))
+    assert "day.log is empty" in explained(CLI.invoke(APP, [*command, str(tmp_path / "day.log")]))
 
 
 def test_times_without_a_json_form_are_shown_as_the_nearest_valid_ones(tmp_path: Path) -> None:
