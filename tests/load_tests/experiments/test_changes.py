@@ -87,7 +87,7 @@ def test_the_user_can_choose_the_date_of_the_rates() -> None:
     [
         ("plain+statute=mars", "must be a law in USD"),
         ("plain+rates_on=2024-06-01", "needs a pay floor"),
-        ("nyc-tlc+rates_on=2013-01-01", "the first are of 2019-02-01"),
+        ("nyc-tlc+rates_on=2013-01-01", "the earliest start on 2019-02-01"),
         ("nyc-tlc+rates_on=2025-05-01", "the previous ones end on 2025-02-28"),
         ("nyc-tlc+rates_on=June", "must be a date"),
     ],

@@ -106,7 +106,7 @@ def test_a_translated_document_has_no_english(kind: ReportKind, language: str, s
         (("--since", "soon"), "--since: 'soon' is not a date"),
         (("--since", "2027-02-01", "--until", "2027-01-01"), "--until: 2027-01-01 is before"),
         (("--since", "2031-01-01"), "the log covers 2026-11-20 to 2026-11-20"),
-        (("--language", "xx"), "--language: must be one of"),
+        (("--language", "xx"), "--language must be one of"),
     ],
 )
 def test_a_wrong_option_is_named(log: Path, arguments: tuple[str, ...], message: str) -> None:

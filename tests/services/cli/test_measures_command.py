@@ -106,7 +106,7 @@ def test_the_window_is_on_the_clock_of_the_market_and_is_named(
     [
         ("--since soon", "--since: 'soon' is not a date"),
         ("--until 2027-02-30", "--until: '2027-02-30' is not a date"),
-        ("--since 2027-11-08 --until 2027-11-07", "--until: must be later than --since"),
+        ("--since 2027-11-08 --until 2027-11-07", "--until must be later than --since"),
         ("--since 9999-12-31", "--since: the log only has events from 2027-11-06 12:00:00 EDT to 2027-11-08"),
         ("--until 0001-01-01", "--until: the log only has events from"),
     ],

@@ -99,12 +99,12 @@ async def test_a_wrong_password_is_reported_and_not_shown(database: str) -> None
     [
         (["--to", "postgresql://ada:hidden@127.0.0.1:1/gig"], 1, "cannot reach the server (Connection refused)"),
         (["--to", "postgresql://ada:hidden/more@127.0.0.1/gig"], 1, "the URL is not valid"),
-        (["--to", "mysql://ada:hidden@127.0.0.1/gig"], 2, "--to: must start with postgresql://"),
+        (["--to", "mysql://ada:hidden@127.0.0.1/gig"], 2, "--to must be a URL that starts with postgresql://"),
         (["postgresql://ada:hidden@127.0.0.1/gig"], 2, "pass its URL with --to"),
         (["folder", "--to", "postgresql://ada:hidden@db/gig"], 2, "--to does not write to a directory"),
-        (["--to", "postgresql://db/gig", "--format", "csv"], 2, "--format: applies only to files"),
+        (["--to", "postgresql://db/gig", "--format", "csv"], 2, "--format applies only to files"),
         (["--to", "postgresql://db/gig", "--schema", 'a"b'], 2, "--schema: use up to 63"),
-        (["folder", "--schema", "mine"], 2, "--schema: needs --to"),
+        (["folder", "--schema", "mine"], 2, "--schema applies only to a database"),
         ([], 2, "specify an output directory, or a database with --to"),
     ],
 )

@@ -113,7 +113,7 @@ def test_only_rows_of_the_chosen_time_are_written(tables: Path, log_file: Path, 
 def test_a_range_that_ends_before_it_begins_is_refused(tmp_path: Path) -> None:
     times = ["--since", "2026-11-21T00:00Z", "--until", "2026-11-20T00:00Z"]
     ended = CLI.invoke(app(), ["tables", str(tmp_path), *times])
-    assert (ended.exit_code, ended.stderr) == (2, "gig: --until: must be later than --since\n")
+    assert (ended.exit_code, ended.stderr) == (2, "gig: --until must be later than --since\n")
 
 
 @pytest.mark.parametrize("name", [".", "../link", "../private"])
