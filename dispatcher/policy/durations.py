@@ -40,9 +40,15 @@ def to_file_duration(value: Any) -> Any:
     return value
 
 
+def shorten_limits(violation: str) -> str:
+    """Return a message such as "must be at most 604800s" with each limit of 100 s or more in a larger unit."""
+    return re.sub(r"(?<= )[0-9]{3,}s\b", lambda match: to_file_duration(match[0]), violation)
+
+
 def convert_durations(tables: Tables, convert: Callable[[Any], Any]) -> Tables:
     """Return a copy of a policy's tables, which need not be valid, with each duration converted."""
-    return _convert(tables, POLICY, convert)
+    converted: Tables = _convert(tables, POLICY, convert)
+    return converted
 
 
 def _convert(value: Any, kind: Descriptor | None, convert: Callable[[Any], Any]) -> Any:

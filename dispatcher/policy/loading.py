@@ -21,7 +21,7 @@ from dispatcher.core.toml_files import parse_toml, read_toml_text
 from dispatcher.core.validation import Violation, find_message_violations
 from dispatcher.core.validation.json_values import find_json_violations
 from dispatcher.policy.defaults import fill_in, get_policy_time_zone
-from dispatcher.policy.durations import convert_durations, to_api_duration
+from dispatcher.policy.durations import convert_durations, shorten_limits, to_api_duration
 from dispatcher.policy.overrides import Tables, apply_overrides
 from dispatcher.policy.recorded_amounts import RECORDED, adapt_to_statute, reject_ignored_changes, uses_recorded_amounts
 from dispatcher.policy.retention import inherit_retention, limit_inherited_coarsening
@@ -187,7 +187,7 @@ def _build_policy(current_tables: Tables, changes: Tables, origin: str, files: S
     except PolicyError as error:
         removed_paths = [path for path in changes.get("remove", ()) if _value_at(tables, path) is None]
         violations = [
-            (field, "is required, and cannot be removed" if field in removed_paths else violation)
+            (field, "is required, and cannot be removed" if field in removed_paths else shorten_limits(violation))
             for field, violation in error.violations
         ]
         raise PolicyError.from_violations(origin, violations) from None

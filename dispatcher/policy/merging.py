@@ -20,6 +20,7 @@ from dispatcher.policy.document import Difference, diff_policies, list_parameter
 from dispatcher.policy.durations import convert_durations, to_file_duration
 from dispatcher.policy.loading import DEFAULT, ROW_KEYS, load, preset_names
 from dispatcher.policy.overrides import Tables, is_amount
+from dispatcher.policy.retention import RETENTION_FIELDS
 from gig.v1 import pb
 
 _TRAVEL_MODELS = frozenset(field.name for field in pb.TravelPolicy.DESCRIPTOR.oneofs_by_name["model"].fields)
@@ -172,7 +173,33 @@ def export_policy(name_or_path: str) -> str:
     text = Path(name_or_path).read_text("utf-8-sig")
     if tomlkit.parse(text).get("extends") in (None, *preset_names()):
         return text
-    return format_policy(policy)
+    base = _find_preset(Path(name_or_path))
+    return tomlkit.dumps(_restate_over_preset(policy, base)) if base else format_policy(policy)
+
+
+def _find_preset(path: Path) -> str | None:
+    """Return the preset that a valid policy file extends, directly or through other files."""
+    base = tomlkit.parse(path.read_text("utf-8-sig")).get("extends")
+    return base if base in (None, *preset_names()) else _find_preset(path.parent / base)
+
+
+def _restate_over_preset(policy: pb.Policy, preset: str) -> Tables:
+    """Return tables that state a whole policy, but inherit the preset's travel model and retention if it has them.
+
+    A running market keeps its own values for those unless a file states them.
+    """
+    tables, base = _to_file_tables(policy), _to_file_tables(load(preset))
+    removed_paths = list(base)
+    if tables["travel"] == base["travel"]:
+        del tables["travel"]
+        removed_paths.remove("travel")
+
+    if "privacy" in tables and "privacy" in base:
+        inherited = {name for name in RETENTION_FIELDS if tables["privacy"].get(name) == base["privacy"].get(name)}
+        tables["privacy"] = {name: value for name, value in tables["privacy"].items() if name not in inherited}
+        removed_paths.remove("privacy")
+        removed_paths += [f"privacy.{name}" for name in base["privacy"] if name not in inherited]
+    return {"extends": preset, "remove": removed_paths} | tables
 
 
 def format_policy(policy: pb.Policy) -> str:

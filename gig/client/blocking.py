@@ -23,6 +23,9 @@ from gig.client.server import Server, Token
 
 # --- Blocking wrappers
 
+# A cached function can still run in several threads at once.
+_STARTING = threading.Lock()
+
 
 @cache
 def _start_loop() -> tuple[asyncio.AbstractEventLoop, int]:
@@ -34,7 +37,8 @@ def _start_loop() -> tuple[asyncio.AbstractEventLoop, int]:
 
 def _get_event_loop() -> asyncio.AbstractEventLoop:
     """Return the shared event loop. Raises RuntimeError after a fork, as neither threads nor gRPC survive one."""
-    loop, process_id = _start_loop()
+    with _STARTING:
+        loop, process_id = _start_loop()
     if process_id != os.getpid():
         raise RuntimeError("clients do not work after a fork: use multiprocessing's 'spawn' start method")
     return loop

@@ -55,7 +55,7 @@ def parse_parameter(text: str) -> Parameter:
     high = NUMBER.fullmatch(to_api_duration(high_text))
     if low is None or high is None or low["unit"] != high["unit"] or float(low["number"]) >= float(high["number"]):
         raise TraceError(
-            f"--vary {text!r}: expected a range from a smaller to a larger number, such as 2s..60s or 100..250"
+            f"--vary {text!r}: expected a range from a smaller to a larger number, such as 30s..5min or 100..250"
         )
 
     whole = "." not in low["number"] + high["number"] and not low["unit"]

@@ -65,7 +65,7 @@ class GrpcLoop(asyncio.SelectorEventLoop):
             if surplus := len(source.recv(MAX_NOTIFICATIONS, socket.MSG_PEEK)[1:]):
                 source.recv(surplus)
 
-        self._accepting = handles = deque()
+        self._accepting = handles = deque[asyncio.Handle]()
         try:
             handle_events(*args)
         finally:

@@ -59,6 +59,8 @@ def read_proofs(path: Path) -> list[Proof]:
     """Read and verify a JSON file containing one proof or a list of proofs. Exit if any of them is invalid."""
     try:
         data = json.loads(path.read_bytes())
+        if isinstance(data, dict):
+            data = data.get("receipt", data)  # as in the response of GetReceipt
         records = data if data and isinstance(data, list) else [data]
         return [_verify_proof(path, ParseDict(record, pb.Receipt(), ignore_unknown_fields=True)) for record in records]
     except ProofError as error:

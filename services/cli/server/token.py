@@ -26,7 +26,7 @@ keys_app = typer.Typer(help="Create token signing keys and publish the public ke
 
 PersonRole = Annotated[Role, typer.Argument(help="Role to grant.")]
 PersonId = Annotated[str, typer.Argument(metavar="ID", help="The person's ID, as used in client_id or courier_id.")]
-Lifetime = Annotated[str, typer.Option(help="Time until the token expires, for example 30m, 12h or 7d.")]
+Lifetime = Annotated[str, typer.Option(help="Time until the token expires, for example 30min, 12h or 7d.")]
 Key = Annotated[
     Path | None,
     typer.Option(help="Private key from `gig keys new`.", show_default="the development key in data_dir"),

@@ -30,6 +30,11 @@ def test_an_unclear_duration_is_rejected_with_examples(value: str) -> None:
         with_memory(value)
 
 
+def test_a_limit_is_shown_in_the_largest_unit() -> None:
+    with pytest.raises(PolicyError, match=r"jobs.memory: must be from 60s to 7d$"):
+        with_memory('"8d"')
+
+
 def test_rows_and_camel_case_names_are_converted_but_text_is_not() -> None:
     rows = [{"kind": "JOB_KIND_RIDE", "base": 1, "waitingFree": "3min"}]
     changes = {"name": "2h", "fares": rows, "pays": rows}

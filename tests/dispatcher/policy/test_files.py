@@ -43,6 +43,19 @@ def test_two_files_give_the_policy_of_one_and_can_be_exported(tmp_path_factory, 
     assert exported == expected
 
 
+@pytest.mark.parametrize("stated", ["", 'privacy.expire_after = "800d"', 'remove = ["privacy"]'])
+def test_an_exported_file_leaves_a_market_the_retention_and_travel_model_that_the_original_did(
+    tmp_path, stated
+) -> None:
+    own = 'privacy = { coarsen_after = "300d", expire_after = "730d" }\ntravel.straight_line.speeds_mps = [7.0]'
+    running = policies.apply_changes(policies.preset("plain"), own)
+    write(tmp_path / "base.toml", 'extends = "plain"', stated)
+    child = write(tmp_path / "child.toml", 'extends = "base.toml"')
+
+    exported, original = policies.parse(export_policy(child), "exported", running), policies.load(child, running)
+    assert (exported.privacy, exported.travel) == (original.privacy, original.travel)
+
+
 def test_a_statute_replaces_another_law_and_keeps_a_files_own_floor(tmp_path) -> None:
     path = write(tmp_path / "city.toml", 'extends = "plain"', 'statute = "prop22"', OWN_FLOOR)
     changed = policies.load_with_statute(path, "nyc-tlc")

@@ -166,6 +166,11 @@ def test_a_witness_names_a_malformed_address_and_raises_no_alarm(url: str) -> No
     assert (done.exit_code in (2, 3), url in done.stderr) == (True, True)
 
 
+def test_a_receipt_can_be_saved_with_the_response_around_it() -> None:
+    Path("response.json").write_text(json.dumps({"receipt": first_receipt()}), "utf-8")
+    assert gig("log", "receipt", "response.json").stdout == gig("log", "receipt", "receipt.json").stdout != ""
+
+
 def test_a_witness_never_replaces_a_receipt() -> None:
     assert "contains a receipt" in gig("log", "witness", "http://", "--token", "t", "--file", "receipt.json").stderr
 
