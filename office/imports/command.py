@@ -142,6 +142,9 @@ def import_jobs(
     file: Annotated[Path, typer.Argument(help="A CSV or XLSX file.", exists=True, dir_okay=False, show_default=False)],
     client: Client,
     kind: Kind = "",
+    pickup: Annotated[
+        str, _option(f"Pickup for rows without one: {_PLACE}", "PLACE", "the client's usual pickup")
+    ] = "",
     column: Annotated[list[str] | None, _option("Column mapping, such as Due=cash. Repeatable.", "NAME=KIND")] = None,
     deliver: Annotated[list[str] | None, _option("A status of orders to deliver. Repeatable.", "STATUS")] = None,
     skip: Annotated[list[str] | None, _option("A status of orders to skip. Repeatable.", "STATUS")] = None,
@@ -172,6 +175,9 @@ def import_jobs(
         accept_approximate=accept_approximate,
         kind=lookups.parse_enum_option(pb.JobKind, "--kind", kind),
     )
+    if pickup:
+        request.default_pickup.CopyFrom(parse_place(pickup, "--pickup"))
+        request.default_pickup.approximate = accept_approximate and bool(request.default_pickup.address)
     for mapping in column or ():
         heading, _, key = mapping.rpartition("=")
         request.columns.add(heading=heading, column=key)
@@ -199,8 +205,13 @@ def import_jobs(
                     )
                     report(min(100, 100 * len(response.rows) // page.total_rows))
         except InvalidRequest as error:
-            names = {"content": str(file), "columns": "--column", "client_id": "--client"}
-            fail("; ".join(f"{names.get(path, path)}: {text}" for path, text in error.fields.items()), USAGE)
+            names = {"content": str(file), "columns": "--column", "client_id": "--client", "default_pickup": "--pickup"}
+            fail(
+                "; ".join(
+                    f"{names.get(path.removesuffix('.address'), path)}: {text}" for path, text in error.fields.items()
+                ),
+                USAGE,
+            )
 
     if as_json:
         lookups.print_json("rows", response.rows, ignored_columns=list(response.ignored_columns))

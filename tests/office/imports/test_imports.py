@@ -1,12 +1,14 @@
 """An import places each row once, by the rules of PlaceJob, and says why it cannot place the others."""
 
 import asyncio
+import json
 from collections.abc import AsyncIterator
 from datetime import datetime, timedelta
 from itertools import count, product
 
 import grpc
 import pytest
+from google.protobuf.json_format import ParseDict
 from typer.testing import CliRunner
 
 from dispatcher import policy
@@ -375,9 +377,12 @@ async def test_commands_place_and_import_from_the_usual_pickup_and_name_what_is_
     assert 'approximate Row 2: house "Mill Road 19" is not on the map' in (await gig("import", str(file)))[1]
     file.write_bytes(as_csv([["address", "Due"], [HOUSE, "4,5"]]))
     assert "$4.50" in (await gig("import", str(file), "--preview", "--column", "Due=cash"))[1]
+    preview = json.loads((await gig("import", str(file), "--preview", "--pickup", OTHER, "--json"))[1])
+    assert ParseDict(preview["rows"][0], pb.ImportedRow()).spec.pickup == to_place(ALDOSA)
+    assert "--pickup: match" in (await gig("import", str(file), "--preview", "--pickup", "Xyzzy"))[1]
     file.write_bytes(b"colour\nred")
     code, output = await gig("import", str(file))
-    assert (code, "orders.csv has no orders" in output) == (2, True)
+    assert (code, "orders.csv: has no orders" in output) == (2, True)
     file.write_bytes(bytes(5 << 20))
     code, output = await gig("import", str(file))
     assert (code, "orders.csv is larger than 512 KiB: split it" in output) == (2, True)
