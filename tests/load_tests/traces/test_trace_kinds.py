@@ -132,7 +132,7 @@ def test_a_stray_quote_does_not_swallow_the_following_rows(tmp_path: Path, row: 
     path = tmp_path / "mine.csv"
     path.write_text(csv_of(rows).replace("QUOTE", '"'), "utf-8")
 
-    with pytest.raises(TraceError, match=f"row {row + 1} has a quote"):
+    with pytest.raises(TraceError, match=f"row {row + 1}: has a quote"):
         read_trace(path)
 
 

@@ -151,7 +151,7 @@ def test_columns_that_cannot_be_told_apart_name_each_other() -> None:
 
 @pytest.mark.parametrize(
     ("column", "problem"),
-    [("team", "has 13 categories"), ("age", "there is no such column"), ("outcome", "the models already use")],
+    [("team", "it has 13 categories"), ("age", "there is no such column"), ("outcome", "the models already use")],
 )
 def test_a_column_that_cannot_be_tested_is_rejected(column: str, problem: str) -> None:
     offers = simulate(count=13)[0].with_columns(team=pl.format("team {}", "offer_id"))
