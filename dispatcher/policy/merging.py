@@ -14,6 +14,7 @@ from google.protobuf import json_format
 from google.protobuf.message import Message
 
 from dispatcher.core.price_lists import SURCHARGE_FIELDS
+from dispatcher.core.toml_files import parse_toml, read_toml_text
 from dispatcher.core.validation.json_values import AS_STRINGS
 from dispatcher.policy.defaults import with_defaults
 from dispatcher.policy.document import Difference, diff_policies, list_parameters, strip_indices
@@ -179,8 +180,8 @@ def export_policy(name_or_path: str) -> str:
 
 def _find_preset(path: Path) -> str | None:
     """Return the preset that a valid policy file extends, directly or through other files."""
-    base = tomlkit.parse(path.read_text("utf-8-sig")).get("extends")
-    return base if base in (None, *preset_names()) else _find_preset(path.parent / base)
+    base: str | None = parse_toml(read_toml_text(path)).get("extends")
+    return base if base is None or base in preset_names() else _find_preset(path.parent / base)
 
 
 def _restate_over_preset(policy: pb.Policy, preset: str) -> Tables:
