@@ -32,8 +32,8 @@ def patient_policy() -> str:
     for before, after in (
         ('time_to_answer = "20s"', 'time_to_answer = "150s"'),
         ("circuity = 1.35\ndistance_exponent = 0.6", "circuity = 1.2"),
-        ('reoffer_after = "300s"', 'reoffer_after = "30s"'),
-        ('silence_limit = "300s"', 'silence_limit = "86400s"'),
+        ('reoffer_after = "5min"', 'reoffer_after = "30s"'),
+        ('silence_limit = "5min"', 'silence_limit = "86400s"'),
     ):
         assert before in text
         text = text.replace(before, after)

@@ -112,7 +112,7 @@ async def test_a_panel_without_a_result_leaves_the_others_their_values_and_words
     panels = (await fetch(url))["panels"]
     assert (panels["Infinite"], panels["Ambiguous"]) == ([], None)
     assert panels["Markets"][0]["values"] == [len(MARKETS) + 1]
-    assert panels["Words"][0]["legend"] == "main: drop-off"
+    assert panels["Words"][0]["legend"] == "a.b: drop-off"
 
 
 async def test_an_operator_of_one_market_gets_nothing_of_another_even_if_its_id_matches_as_a_pattern(url: str) -> None:

@@ -241,7 +241,7 @@ async def test_employed_couriers_work_a_day_with_the_phone_in_the_pocket() -> No
         await browser.new_page() as recipient,
     ):
         folder.edit("policy.toml", 'batch_window = "10s"', ROUNDS)
-        folder.edit("policy.toml", 'contact_limit = "60s"', 'contact_limit = "5s"')
+        folder.edit("policy.toml", 'contact_limit = "1min"', 'contact_limit = "5s"')
         folder.edit("gig.toml", "# public_url", "allow_private_endpoints = true\n# public_url")
         await folder.server.start()
         faults = []
