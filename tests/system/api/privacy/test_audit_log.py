@@ -422,7 +422,9 @@ async def test_every_privileged_read_of_the_table_is_on_the_log(
     for number, (path, role) in enumerate(AUDITED):
         reader = f"{name}-{number}"
         request, about = await request_for(path, role, reader, dealings, oversight, jobs)
-        if path in listed and not path.startswith("OperationsService/"):
+        # Who is on the first page of a list depends on what other tests have left behind.
+        is_paged = path.endswith(("/ListJobs", "/ListCouriers"))
+        if path in listed and (is_paged or not path.startswith("OperationsService/")):
             about = set()
         implied = set(about)
         about |= await received(channel, path, role, reader, request)
