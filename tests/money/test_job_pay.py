@@ -3,7 +3,7 @@
 from itertools import permutations
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dispatcher.market import queries
@@ -59,6 +59,7 @@ def test_a_bundle_pays_the_same_whichever_order_is_the_oldest(legs_minutes) -> N
     untimed=st.sampled_from(["", ", without a time"]),
     floor=st.sampled_from([FLOOR, DAILY_FLOOR]),
 )
+@example(how="stops", down=8, length=12, keeps_fixes=True, untimed=", without a time", floor=FLOOR)
 def test_an_outage_opens_no_review_and_lowers_no_pay(how, down, length, keeps_fixes, untimed, floor) -> None:
     end = max(31, down + length)
     steps = [

@@ -295,7 +295,9 @@ def _check_waiting(state: MarketState, trail: JobTrail, body: Waiting, stop: int
     job = trail.job
     record = trail.record
     arrived_us = timestamp_us(get_route(job)[stop].arrive_time)
-    absent_us = trail.absent_us(stop, arrived_us, at_us)
+    # If an outage delayed a step that has no time, later fixes show a courier who has rightly left.
+    left_us = at_us if body.HasField("occurred") else state.outages.find_earliest_us(job, at_us)
+    absent_us = trail.absent_us(stop, arrived_us, max(left_us, arrived_us))
     if downtime_us := state.outages.measure_downtime_us(arrived_us, at_us):
         record.downtime_pay_minor_units += _price_part(body.pay_waiting, state.pay_tariff(job), downtime_us)
 

@@ -48,8 +48,12 @@ class Outages(FeatureState):
 
     def measure_delay_us(self, job: pb.Job, step_us: int) -> int:
         """Return the downtime shortly before a job's step. An app that sends no times may have waited that long."""
+        return self.measure_downtime_us(self.find_earliest_us(job, step_us), step_us)
+
+    def find_earliest_us(self, job: pb.Job, step_us: int) -> int:
+        """Return the start of the downtime that may have delayed a job's step, or else the step's own time."""
         since_us = max(self.add_uptime(step_us, -RECONNECT_US), timestamp_us(job.assign_time))
-        return self.measure_downtime_us(since_us, step_us)
+        return min(self.add_downtime(since_us, 0), step_us)
 
     def add_uptime(self, from_us: int, uptime_us: int) -> int:
         """Return when the market has run for ``uptime_us`` since a time. If that is negative, count backwards."""
