@@ -36,7 +36,6 @@ from dispatcher.pricing.bill import sum_lines
 from dispatcher.pricing.prices import (
     METER,
     TOP_UP,
-    Waiting,
     compute_own_tariff_saving,
     compute_pay_share,
     count_follow_up,
@@ -287,7 +286,13 @@ def _record_stop(
     body.odometer.CopyFrom(odometer.reading)
 
 
-def _check_waiting(state: MarketState, trail: JobTrail, body: Waiting, stop: int, at_us: int) -> None:
+def _check_waiting(
+    state: MarketState,
+    trail: JobTrail,
+    body: pb.JobPickedUp | pb.StopReported | pb.JobCompleted | pb.JobFailed,
+    stop: int,
+    at_us: int,
+) -> None:
     """Record the waiting charges and pay that accrued at a stop while the courier was elsewhere or the server down."""
     if not (body.fare_waiting.minor_units or body.pay_waiting.minor_units):
         return
