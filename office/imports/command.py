@@ -206,12 +206,8 @@ def import_jobs(
                     report(min(100, 100 * len(response.rows) // page.total_rows))
         except InvalidRequest as error:
             names = {"content": str(file), "columns": "--column", "client_id": "--client", "default_pickup": "--pickup"}
-            fail(
-                "; ".join(
-                    f"{names.get(path.removesuffix('.address'), path)}: {text}" for path, text in error.fields.items()
-                ),
-                USAGE,
-            )
+            names["default_pickup.address"] = "--pickup"
+            fail("; ".join(f"{names.get(path, path)}: {text}" for path, text in error.fields.items()), USAGE)
 
     if as_json:
         lookups.print_json("rows", response.rows, ignored_columns=list(response.ignored_columns))

@@ -3,6 +3,7 @@
 import contextlib
 import gc
 import json
+import re
 import zipfile
 from datetime import UTC, datetime
 from pathlib import Path
@@ -167,7 +168,7 @@ def test_a_damaged_archive_of_zones_is_refused_with_the_name_of_the_file(tmp_pat
         messages += refusals(archive)
     gc.collect()
     assert len(messages) > 20
-    assert all("damaged.zip" in message for message in messages)
+    assert all(re.search(r"damaged\.zip( cannot be read as zones)?: ", message) for message in messages)
 
 
 def test_zones_are_read_from_geojson_and_need_degrees(tmp_path: Path) -> None:

@@ -10,12 +10,13 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from gig.client.blocking import wait_for
 
-create, both = asyncio.new_event_loop, threading.Barrier(2, timeout=0.5)
+create_loop = asyncio.new_event_loop
+barrier = threading.Barrier(2, timeout=0.5)
 
 def create_together():
     with suppress(threading.BrokenBarrierError):
-        both.wait()
-    return create()
+        barrier.wait()
+    return create_loop()
 
 async def get_loop():
     return asyncio.get_running_loop()
